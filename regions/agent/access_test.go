@@ -70,7 +70,7 @@ func TestTokenAndAliasThroughSpillover(t *testing.T) {
 	row.Table = 1
 	m.sends(us, row)
 	rhumbtest.Eventually(t, testTimeout, func() bool {
-		return us.holdersOf(&core.Request{Model: "mistral"}).IsAble("eu-west")
+		return us.holdersOf(&core.Query{Request: core.Request{Model: "mistral"}}).IsAble("eu-west")
 	}, "the other region's listing has arrived")
 	token := login.Token(map[string]any{"groups": "ml"})
 

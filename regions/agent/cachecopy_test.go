@@ -80,14 +80,14 @@ func (p *cacheProcess) restart() *cacheProcess {
 }
 
 // nthTurn returns a conversation's nth request.
-func nthTurn(conversation, n int) core.Request {
+func nthTurn(conversation, n int) core.Query {
 	text := strings.Repeat(fmt.Sprintf("%10d", conversation), 4000+500*n)
 	var h prefix.Hasher
 	_, _ = h.Write([]byte(text))
-	return core.Request{Model: "llama", Streams: true, PromptBytes: len(text), Prefix: h.Blocks()}
+	return core.Query{Request: core.Request{Model: "llama", Streams: true, PromptBytes: len(text), Prefix: h.Blocks()}}
 }
 
-func (p *cacheProcess) serve(req core.Request) core.PodID {
+func (p *cacheProcess) serve(req core.Query) core.PodID {
 	lease, refusal := p.pool.Claim(p.now, req)
 	if refusal != pool.Claimed {
 		p.tb.Fatalf("claim: %v", refusal)

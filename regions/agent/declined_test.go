@@ -23,7 +23,7 @@ func TestDeclinedSpilloverIsNoFailure(t *testing.T) {
 	o, pods := m.options("eu-west", "llama")
 	o.FixedSlots = true
 	eu := m.start(o, pods)
-	req := core.Request{Model: "llama"}
+	req := core.Query{Request: core.Request{Model: "llama"}}
 	for l, _ := eu.pool.Claim(time.Now(), req); l != nil; l, _ = eu.pool.Claim(time.Now(), req) {
 		defer l.Done(time.Now(), core.Outcome{End: core.EndClientGone})
 	}

@@ -17,7 +17,7 @@ func startBesideFullRegion(t *testing.T) (us, eu *site, held []*pool.Lease) {
 	t.Helper()
 	m := newMembers(t)
 	us, eu = m.start(m.options("us-east", "mistral")), m.start(m.options("eu-west", "llama"))
-	req := core.Request{Model: "llama"}
+	req := core.Query{Request: core.Request{Model: "llama"}}
 	rhumbtest.Eventually(t, testTimeout, func() bool {
 		return us.holdersOf(&req).IsAble("eu-west")
 	}, "the other region's listing has arrived")

@@ -101,7 +101,7 @@ func (h *regionHealth) judge(now time.Time, drained bool, within core.Residency,
 		return best, false
 	}
 	return best, !slices.ContainsFunc(h.models, func(m core.ModelStatus) bool {
-		req := core.Request{Model: m.Name, Residency: within}
+		req := core.Query{Request: core.Request{Model: m.Name, Residency: within}}
 		switch {
 		case conditionOf(&m, drained) != best:
 			return false

@@ -13,8 +13,8 @@ import (
 
 // This file answers the proxy's questions about where a request can be served.
 
-func (a *Agent) holdersOf(req *core.Request) names.Holders {
-	return a.names.table.Load().Holders(req, a.scopeOf(req))
+func (a *Agent) holdersOf(req *core.Query) names.Holders {
+	return a.names.table.Load().Holders(&req.Request, a.scopeOf(&req.Request))
 }
 
 // scopeOf returns the regions that a request's restrictions allow.
@@ -35,7 +35,7 @@ func (s spillover) Knows(m core.ModelName) bool {
 }
 
 // IsElsewhere implements place.Directory.
-func (s spillover) IsElsewhere(req *core.Request) bool {
+func (s spillover) IsElsewhere(req *core.Query) bool {
 	home := s.agent.opts.Region
 	holders := s.agent.holdersOf(req)
 	onlyOthers := !holders.IsAble(home) && holders.AnyAble()
@@ -43,9 +43,9 @@ func (s spillover) IsElsewhere(req *core.Request) bool {
 }
 
 // NoLarger implements place.Directory.
-func (s spillover) NoLarger(now time.Time, req *core.Request, at core.RegionID) (smaller []core.RegionID) {
+func (s spillover) NoLarger(now time.Time, req *core.Query, at core.RegionID) (smaller []core.RegionID) {
 	a := s.agent
-	larger := a.names.table.Load().Larger(req, a.scopeOf(req), cmp.Or(at, a.opts.Region))
+	larger := a.names.table.Load().Larger(&req.Request, a.scopeOf(&req.Request), cmp.Or(at, a.opts.Region))
 	if !s.anyServes(now, req, larger) {
 		return nil
 	}
@@ -58,13 +58,13 @@ func (s spillover) NoLarger(now time.Time, req *core.Request, at core.RegionID) 
 }
 
 // HasOtherHolder implements place.Directory.
-func (s spillover) HasOtherHolder(now time.Time, req core.Request, than core.RegionID) bool {
+func (s spillover) HasOtherHolder(now time.Time, req core.Query, than core.RegionID) bool {
 	req.Not = append(slices.Clip(req.Not), than)
 	return s.anyServes(now, &req, s.agent.holdersOf(&req).Regions())
 }
 
 // anyServes reports whether one of the regions has pods for a request, and has not been ruled out.
-func (s spillover) anyServes(now time.Time, req *core.Request, among []core.RegionID) bool {
+func (s spillover) anyServes(now time.Time, req *core.Query, among []core.RegionID) bool {
 	fleet := s.agent.gossip
 	return slices.ContainsFunc(among, func(region core.RegionID) bool {
 		peer := fleet.Snapshot().Region(region)

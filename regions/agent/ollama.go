@@ -20,7 +20,7 @@ func (a *Agent) newOllamaCollector(client *triton.Client) *ollamaCollector {
 }
 
 // OllamaPages returns the responses at a path from the Ollama pods of some regions, as far as they respond.
-func (p *forwarder) OllamaPages(ctx context.Context, path string, from []core.RegionID, caller core.Request) ([][]byte, error) {
+func (p *forwarder) OllamaPages(ctx context.Context, path string, from []core.RegionID, caller core.Query) ([][]byte, error) {
 	pages := make([][][]byte, len(from))
 	var requests sync.WaitGroup
 	for i, region := range from {

@@ -22,7 +22,7 @@ const (
 )
 
 // fetchFromPeer returns a page that another region's gateway serves itself, with the rights of the caller's key.
-func (a *Agent) fetchFromPeer(ctx context.Context, region core.RegionID, path string, caller core.Request) ([]byte, error) {
+func (a *Agent) fetchFromPeer(ctx context.Context, region core.RegionID, path string, caller core.Query) ([]byte, error) {
 	peer := a.gossip.Snapshot().Region(region)
 	if !spill.MayBeUp(peer, a.opts.Now()) {
 		return nil, errors.New("the region is silent")

@@ -61,7 +61,7 @@ func twoAgents(t *testing.T, m *members) (one, two *site) {
 
 // full reports whether the agent sees no free slot, counting its peers' load.
 func (s *site) full() bool {
-	l, refusal := s.pool.Claim(time.Now(), core.Request{Model: "llama"})
+	l, refusal := s.pool.Claim(time.Now(), core.Query{Request: core.Request{Model: "llama"}})
 	if l != nil {
 		l.Done(time.Now(), core.Outcome{End: core.EndNotStarted})
 	}
@@ -297,7 +297,9 @@ func TestFloodAtOneAgentLeavesAPlaceForAnother(t *testing.T) {
 	defer leave()
 	ask := func(s *site, key string) {
 		r := httptest.NewRequestWithContext(ctx, http.MethodPost, "/v2/models/llama/generate", strings.NewReader(`{"text_input":"a"}`))
-		clients.Go(func() { s.proxy.Forward(httptest.NewRecorder(), r, core.Request{Model: "llama", Key: key}) })
+		clients.Go(func() {
+			s.proxy.Forward(httptest.NewRecorder(), r, core.Query{Request: core.Request{Model: "llama", Key: key}})
+		})
 	}
 	for range 2 * m.count * m.slots {
 		ask(one, "job")

@@ -126,7 +126,7 @@ func TestEjectionsAreExplained(t *testing.T) {
 	for range 5 { // in a row
 		var all []*pool.Lease
 		for range 3 {
-			l, refusal := s.pool.Claim(time.Now(), core.Request{Model: "llama"})
+			l, refusal := s.pool.Claim(time.Now(), core.Query{Request: core.Request{Model: "llama"}})
 			if refusal != pool.Claimed {
 				t.Fatal(refusal)
 			}

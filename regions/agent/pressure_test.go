@@ -15,7 +15,7 @@ func TestForwardedRequestCountsOnceAndWithItsWait(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
 	us, eu := m.start(m.options("us-east", "mistral")), m.start(m.options("eu-west", "llama"))
-	req := core.Request{Model: "llama"}
+	req := core.Query{Request: core.Request{Model: "llama"}}
 	rhumbtest.Eventually(t, testTimeout, func() bool { return us.holdersOf(&req).IsAble("eu-west") }, "the other region's listing has arrived")
 	row := spillRowFrom("us-east", "llama", eu.target(0))
 	row.Table = 1

@@ -26,7 +26,7 @@ func TestBoundKeyDoesNotWaitForAnotherRegionsModel(t *testing.T) {
 	eu := m.start(o, pods)
 	m.start(m.options("us-east", "big"))
 	rhumbtest.Eventually(t, testTimeout, func() bool {
-		return eu.holdersOf(&core.Request{Model: "big"}).IsAble("us-east")
+		return eu.holdersOf(&core.Query{Request: core.Request{Model: "big"}}).IsAble("us-east")
 	}, "the other region's listing has arrived")
 	expect := func(model string, status int, text string, headers ...string) {
 		t.Helper()
@@ -49,7 +49,7 @@ func TestBoundKeyDoesNotWaitForAnotherRegionsModel(t *testing.T) {
 	}
 
 	rhumbtest.Eventually(t, testTimeout, func() bool { return len(eu.usageRows()) > 0 && eu.usageRows()[0].Requests == 2 }, "both requests have ended")
-	req := core.Request{Model: "llama"}
+	req := core.Query{Request: core.Request{Model: "llama"}}
 	for l, _ := eu.pool.Claim(time.Now(), req); l != nil; l, _ = eu.pool.Claim(time.Now(), req) {
 		t.Cleanup(func() { l.Done(time.Now(), core.Outcome{End: core.EndClientGone}) })
 	}

@@ -180,7 +180,7 @@ func (h *simAgent) serveQueue() {
 	for h.again && h.queued > 0 {
 		h.again = false
 		h.mu.Unlock()
-		lease, refusal := h.pool.Claim(time.Now(), core.Request{Model: crewModel})
+		lease, refusal := h.pool.Claim(time.Now(), core.Query{Request: core.Request{Model: crewModel}})
 		if refusal == pool.Claimed {
 			h.crew.begin(lease)
 		}
@@ -416,7 +416,7 @@ func TestDepartedPeerReleasesSlots(t *testing.T) {
 func (h *simAgent) freeSlots() int {
 	var held []*pool.Lease
 	for {
-		l, refusal := h.pool.Claim(time.Now(), core.Request{Model: crewModel})
+		l, refusal := h.pool.Claim(time.Now(), core.Query{Request: core.Request{Model: crewModel}})
 		if refusal != pool.Claimed {
 			break
 		}

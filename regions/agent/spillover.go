@@ -24,7 +24,7 @@ type spillover struct {
 }
 
 // Forward implements place.Spiller.
-func (s spillover) Forward(now time.Time, req core.Request) (*place.QueueLease, bool) {
+func (s spillover) Forward(now time.Time, req core.Query) (*place.QueueLease, bool) {
 	if !s.Knows(req.Model) {
 		return nil, false
 	}
@@ -33,7 +33,7 @@ func (s spillover) Forward(now time.Time, req core.Request) (*place.QueueLease, 
 
 // issueVoucher signs a single-use token for a request that spills over to
 // another region.
-func (a *Agent) issueVoucher(to core.RegionID, req core.Request) string {
+func (a *Agent) issueVoucher(to core.RegionID, req core.Query) string {
 	req.Model = cmp.Or(req.Adapter, req.Model) // the other region routes by the adapter's name
 	return forwardtoken.Issue(a.gossip.Identity(), to, req, a.opts.Now())
 }

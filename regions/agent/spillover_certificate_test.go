@@ -47,7 +47,7 @@ func TestSpilloverConnectionOutlastsItsCertificate(t *testing.T) {
 	} {
 		chain, _ := x509.ParseCertificates(c.connection.Cert.DER)
 		r := &http.Request{TLS: &tls.ConnectionState{PeerCertificates: chain}, Header: http.Header{}}
-		r.Header.Set(proxy.SpillHeader, forwardtoken.Issue(c.token, "us", core.Request{Model: "llama"}, now))
+		r.Header.Set(proxy.SpillHeader, forwardtoken.Issue(c.token, "us", core.Query{Request: core.Request{Model: "llama"}}, now))
 		if _, err := verify(r, now); (err == nil) != c.accepted {
 			t.Errorf("%s: %v", name, err)
 		}

@@ -101,7 +101,7 @@ func TestSpillOverByADirectorsRow(t *testing.T) {
 	eu.checkSpilled("in", 2)
 
 	// One hop and no more: what was spilled once is not spilled again.
-	word := forwardtoken.Issue(eu.opts.Gossip.Identity, "us-east", core.Request{Model: "mistral"}, time.Now())
+	word := forwardtoken.Issue(eu.opts.Gossip.Identity, "us-east", core.Query{Request: core.Request{Model: "mistral"}}, time.Now())
 	if res, text := ask(proxy.SpillHeader, word); res.StatusCode != http.StatusServiceUnavailable ||
 		res.Header.Get(proxy.RegionHeader) != "us-east" || res.Header.Get(proxy.NotStartedHeader) == "" {
 		t.Errorf("a request on its second hop: %s from %q: %s", res.Status, res.Header.Get(proxy.RegionHeader), text)

@@ -152,7 +152,7 @@ func (r *rollout) wantAfter(change func(), model string, requests map[string]fun
 
 // fill takes all slots of a model until the test ends.
 func (r *rollout) fill(model core.ModelName) {
-	req := core.Request{Model: model}
+	req := core.Query{Request: core.Request{Model: model}}
 	for l, _ := r.pool.Claim(time.Now(), req); l != nil; l, _ = r.pool.Claim(time.Now(), req) {
 		r.t.Cleanup(func() { l.Done(time.Now(), core.Outcome{End: core.EndClientGone}) })
 	}

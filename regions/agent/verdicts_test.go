@@ -43,7 +43,7 @@ func TestVerdictsAreLoggedOnceAndPassedOn(t *testing.T) {
 	want("", false)
 	check(verdict.Checks{Finding: verdict.Passing})
 	want("level=INFO pod=a model=m from=new to=ready verdict=serving", false)
-	lease, _ := p.Claim(now, core.Request{Model: "m"})
+	lease, _ := p.Claim(now, core.Query{Request: core.Request{Model: "m"}})
 	want("", false) // being full is routine
 	check(verdict.Checks{Finding: verdict.Unanswered, Since: now})
 	want(`level=INFO pod=a model=m from=ready to=gone verdict=paused why="health checks time out, and it delivers nothing"`, true)

@@ -161,7 +161,7 @@ func TestCompressedSequenceOverGRPC(t *testing.T) {
 	size := 5 + proto.Size(request)
 	received := make(chan int, 2)
 	d := open(t, func(o *gateway.Options) {
-		o.Forward = gatewaytest.Func(func(w http.ResponseWriter, r *http.Request, req core.Request) {
+		o.Forward = gatewaytest.Func(func(w http.ResponseWriter, r *http.Request, req core.Query) {
 			body, err := io.ReadAll(r.Body)
 			var got inferencepb.ModelInferRequest
 			if err != nil || len(body) < size || proto.Unmarshal(body[len(body)-size+5:], &got) != nil || !proto.Equal(&got, request) {
@@ -192,7 +192,7 @@ func TestStoredResponseIsFoundAmongAllowedModels(t *testing.T) {
 	keys, tokens := ring(t, keyring.Key{ID: "all"}, keyring.Key{ID: "one", Models: []core.ModelName{"llama"}})
 	d := open(t, func(o *gateway.Options) {
 		o.Policy.Keys, o.Policy.ShareResponses = keys, true
-		o.Forward = gatewaytest.Func(func(w http.ResponseWriter, r *http.Request, req core.Request) {
+		o.Forward = gatewaytest.Func(func(w http.ResponseWriter, r *http.Request, req core.Query) {
 			if req.Model != "mistral" {
 				http.NotFound(w, r)
 				return
@@ -210,7 +210,7 @@ func TestStoredResponseIsFoundAmongAllowedModels(t *testing.T) {
 
 func TestFormRedirectedByNode(t *testing.T) {
 	d := open(t, func(o *gateway.Options) {
-		o.Forward = gatewaytest.Func(func(w http.ResponseWriter, r *http.Request, req core.Request) {
+		o.Forward = gatewaytest.Func(func(w http.ResponseWriter, r *http.Request, req core.Query) {
 			fmt.Fprintf(w, "%s %s", req.Model, r.FormValue("model"))
 		})
 	})

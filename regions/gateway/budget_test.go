@@ -63,8 +63,8 @@ var jobModels = names.Of("", listing.Model{Name: "tuned", Base: "llama"}, listin
 
 func (jobPods) Names() *names.Table { return jobModels }
 
-func (p jobPods) Forward(w http.ResponseWriter, r *http.Request, req core.Request) {
-	if q := meter.FromContext(r.Context()).Quota; q != nil && !p.queue.AwaitQuota(r.Context(), req, q) {
+func (p jobPods) Forward(w http.ResponseWriter, r *http.Request, req core.Query) {
+	if q := meter.FromContext(r.Context()).Quota; q != nil && !p.queue.AwaitQuota(r.Context(), req.Request, q) {
 		reason, text, _ := q.Refuse()
 		w.Header().Set("Rhumb-Reason", reason)
 		http.Error(w, text, http.StatusTooManyRequests)

@@ -34,7 +34,7 @@ type itinerary struct {
 	inbound *requestState
 	r       *http.Request
 
-	req      core.Request
+	req      core.Query
 	original *client.Body // nil for a gRPC stream
 	stream   *watchedBody
 	leg      leg
@@ -52,7 +52,7 @@ const maxMoves = 4
 // forward passes a request to the Forwarder. If the model cannot take the request, it then passes the request on for
 // the target that its route has by then, or else for the route's fallback. Hosted providers come last.
 func (g *Gateway) forward(policy *accessPolicy, inbound *requestState, r *http.Request) {
-	var req core.Request
+	var req core.Query
 	if it := g.plan(policy, inbound, r, &req); it != nil {
 		it.run()
 		return
@@ -61,10 +61,10 @@ func (g *Gateway) forward(policy *accessPolicy, inbound *requestState, r *http.R
 }
 
 // plan fills in req, and returns the request's itinerary, or nil if the request is sent once and as it is.
-func (g *Gateway) plan(policy *accessPolicy, inbound *requestState, r *http.Request, req *core.Request) *itinerary {
+func (g *Gateway) plan(policy *accessPolicy, inbound *requestState, r *http.Request, req *core.Query) *itinerary {
 	*req = g.request(inbound, r)
 	if !inbound.isSpilledIn() && !inbound.rec.IsCheck && req.IsListed {
-		g.opts.Arrived(r, *req, inbound.direct)
+		g.opts.Arrived(r, req.Request, inbound.direct)
 	}
 	if inbound.route.name == routeChat && !inbound.route.isOllama() && g.opts.Fields != nil {
 		g.opts.Fields.Sample(inbound.begun, inbound.key.Label(), func() *io.SectionReader { return g.storedBody(r).Content() })
@@ -93,8 +93,8 @@ func (g *Gateway) plan(policy *accessPolicy, inbound *requestState, r *http.Requ
 }
 
 // planLegs finds the providers for a request's model, and returns its first leg.
-func (g *Gateway) planLegs(inbound *requestState, req *core.Request) leg {
-	fallback := mayFallBack(inbound, *req) && g.affords(inbound, "", inbound.routing.route.Fallback)
+func (g *Gateway) planLegs(inbound *requestState, req *core.Query) leg {
+	fallback := mayFallBack(inbound, req.Request) && g.affords(inbound, "", inbound.routing.route.Fallback)
 	inbound.resort = g.providersFor(inbound, req, fallback)
 	// The refusal of a fallback that is out of reach would be final, although the chosen model may only be busy.
 	if fallback && (inbound.resort != nil || !g.isOutOfReach(inbound, inbound.routing.route.Fallback)) {
@@ -327,7 +327,7 @@ func unavailable(reason string) bool {
 
 // forwardRewritten forwards a copy of the request that names the serving model and the engine's response ID. It
 // calls copied when the original body is no longer needed.
-func (it *itinerary) forwardRewritten(w http.ResponseWriter, req core.Request, copied func()) {
+func (it *itinerary) forwardRewritten(w http.ResponseWriter, req core.Query, copied func()) {
 	g := it.g
 	inbound := it.inbound
 	original := it.original

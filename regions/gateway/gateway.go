@@ -71,7 +71,7 @@ type Sender interface {
 	// [http.ErrAbortHandler] to abort the response. The path is already rewritten for the pod, and
 	// X-Forwarded-Proto and X-Forwarded-Host are present only if a trusted proxy set them.
 	// The gateway has received and decompressed the body, except that of a gRPC stream.
-	Forward(w http.ResponseWriter, r *http.Request, req core.Request)
+	Forward(w http.ResponseWriter, r *http.Request, req core.Query)
 	// BodyLimits returns the limits under which the gateway receives that body.
 	BodyLimits() client.Limits
 }
@@ -80,7 +80,7 @@ type Sender interface {
 type Forwarder interface {
 	Sender
 	// Relay is like Forward for a request to a hosted provider.
-	Relay(w http.ResponseWriter, r *http.Request, req core.Request, fleet proxy.Fleet)
+	Relay(w http.ResponseWriter, r *http.Request, req core.Query, fleet proxy.Fleet)
 	// Names returns the models of the whole fleet. It must be cheap, and return the same table until they change.
 	Names() *names.Table
 	// Loading reports whether a model that is unknown now may be that of a pod that is still starting.
@@ -88,9 +88,9 @@ type Forwarder interface {
 	// RouteOf returns how a model recovers from a lost pod.
 	RouteOf(core.ModelName) proxy.Route
 	// IsDown reports whether no region that may serve the request has a pod for it, not even a busy one.
-	IsDown(core.Request) bool
+	IsDown(core.Query) bool
 	// ShowDemand tells autoscalers of a request that another model serves for that reason.
-	ShowDemand(core.Request)
+	ShowDemand(core.Query)
 	// AwaitQuota queues a request that is not forwarded by itself until it has its reservation, and reports whether it has.
 	AwaitQuota(context.Context, core.Request, core.Quota) bool
 	// FreeLimit tells the queue that a request of a key and its team has ended its reservation.
@@ -98,7 +98,7 @@ type Forwarder interface {
 	// Statistics returns what the pods report about their models.
 	Statistics(context.Context) (modelstats.Report, error)
 	// OllamaPages returns the responses of the given regions' Ollama pods to a GET request.
-	OllamaPages(ctx context.Context, path string, from []core.RegionID, caller core.Request) ([][]byte, error)
+	OllamaPages(ctx context.Context, path string, from []core.RegionID, caller core.Query) ([][]byte, error)
 }
 
 // spillHeader carries the signed token of a request spilled over from another
@@ -536,41 +536,43 @@ func (g *Gateway) admit(policy *accessPolicy, inbound *requestState, r *http.Req
 }
 
 // request collects the inputs for choosing a pod.
-func (g *Gateway) request(inbound *requestState, r *http.Request) core.Request {
+func (g *Gateway) request(inbound *requestState, r *http.Request) core.Query {
 	state := inbound.state.of(inbound.route)
-	req := core.Request{
-		MaxTokens:   inbound.fields.MaxTokens(),
-		State:       state,
-		Model:       inbound.route.model,
-		IsListed:    inbound.names.Model(inbound.route.model) != nil,
-		Version:     inbound.modelVersion(),
-		Client:      inbound.client,
-		URI:         r.RequestURI,
-		Affinity:    affinityOf(g.opts.Affinity(inbound.route.model), r, inbound.client, keyLabel(inbound.key), inbound.prompt),
-		Frontend:    inbound.route.frontend,
-		Engine:      inbound.route.engine,
-		Aside:       inbound.route.takesNoSlot() || inbound.rec.IsCheck,
-		NoText:      inbound.route.asksNoLLM(),
-		Class:       inbound.class,
-		UsesReserve: inbound.usesReserve,
-		MaxWait:     inbound.maxWait,
-		Until:       inbound.deadline(),
-		Replayable:  inbound.route.replayable(g.opts.Generates) && state.Kind != core.StateSequence,
-		Streams:     inbound.streams || inbound.route.name == routeGenerateStream || inbound.route.name == callStreamInfer,
-		From:        inbound.spilled.From,
-		Same:        cmp.Or(inbound.spilled.Same, inbound.continues.Weights),
-		Key:         keyLabel(inbound.key),
-		User:        inbound.user,
-		Team:        g.tariffOf(inbound).team(),
-		Controls:    g.policy.Load().controls,
-		Only:        inbound.key.Bound(),
-		Residency:   g.spillResidency(inbound),
-		OutOfReach:  !inbound.isSpilledIn() && g.isOutOfReach(inbound, inbound.route.model),
+	req := core.Query{
+		Request: core.Request{
+			MaxTokens:   inbound.fields.MaxTokens(),
+			State:       state,
+			Model:       inbound.route.model,
+			IsListed:    inbound.names.Model(inbound.route.model) != nil,
+			Version:     inbound.modelVersion(),
+			Client:      inbound.client,
+			URI:         r.RequestURI,
+			Frontend:    inbound.route.frontend,
+			Engine:      inbound.route.engine,
+			Aside:       inbound.route.takesNoSlot() || inbound.rec.IsCheck,
+			NoText:      inbound.route.asksNoLLM(),
+			Class:       inbound.class,
+			UsesReserve: inbound.usesReserve,
+			MaxWait:     inbound.maxWait,
+			Until:       inbound.deadline(),
+			Replayable:  inbound.route.replayable(g.opts.Generates) && state.Kind != core.StateSequence,
+			Streams:     inbound.streams || inbound.route.name == routeGenerateStream || inbound.route.name == callStreamInfer,
+			From:        inbound.spilled.From,
+			Key:         keyLabel(inbound.key),
+			User:        inbound.user,
+			Team:        g.tariffOf(inbound).team(),
+			Controls:    g.policy.Load().controls,
+			Only:        inbound.key.Bound(),
+			Residency:   g.spillResidency(inbound),
+			OutOfReach:  !inbound.isSpilledIn() && g.isOutOfReach(inbound, inbound.route.model),
+		},
+		Affinity: affinityOf(g.opts.Affinity(inbound.route.model), r, inbound.client, keyLabel(inbound.key), inbound.prompt),
+		Same:     cmp.Or(inbound.spilled.Same, inbound.continues.Weights),
 	}
 	if inbound.takesSalt() {
 		req.CacheSalt = inbound.fields.Salt()
 		req.HasCacheSalt = inbound.fields.HasSalt
 	}
-	g.setPrompt(&req, inbound, inbound.promptBytes, inbound.blocks)
+	g.setPrompt(&req.Request, inbound, inbound.promptBytes, inbound.blocks)
 	return req
 }

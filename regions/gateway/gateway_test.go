@@ -34,11 +34,11 @@ type recordingForwarder struct {
 	gatewaytest.NoPods
 	mu    sync.Mutex
 	paths []string
-	reqs  []core.Request
+	reqs  []core.Query
 	heads []http.Header
 }
 
-func (n *recordingForwarder) Forward(w http.ResponseWriter, r *http.Request, req core.Request) {
+func (n *recordingForwarder) Forward(w http.ResponseWriter, r *http.Request, req core.Query) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.paths = append(n.paths, r.Method+" "+r.URL.RequestURI())
@@ -207,11 +207,11 @@ func TestForwardedRequestAttributes(t *testing.T) {
 	} {
 		d.notes.reqs = nil
 		d.do(tt.method, tt.path)
-		want := core.Request{Model: tt.model, IsListed: tt.model != "nope", Client: netip.MustParseAddr("127.0.0.1"), URI: tt.path, Replayable: tt.replayable, Streams: tt.streams, Aside: tt.aside}
+		want := core.Query{Request: core.Request{Model: tt.model, IsListed: tt.model != "nope", Client: netip.MustParseAddr("127.0.0.1"), URI: tt.path, Replayable: tt.replayable, Streams: tt.streams, Aside: tt.aside}}
 		if strings.Contains(tt.path, "/versions/1/") {
 			want.Version = 1
 		}
-		if got := fmt.Sprint(d.notes.reqs); got != fmt.Sprint([]core.Request{want}) {
+		if got := fmt.Sprint(d.notes.reqs); got != fmt.Sprint([]core.Query{want}) {
 			t.Errorf("%s: got %v, want %v", tt.path, got, want)
 		}
 	}
@@ -355,7 +355,7 @@ rhumb_gateway_requests_total{code="404",key="",model="",route="none"} 1
 // abortingForwarder is a Forwarder that aborts mid-response.
 type abortingForwarder struct{ gatewaytest.NoPods }
 
-func (abortingForwarder) Forward(w http.ResponseWriter, _ *http.Request, _ core.Request) {
+func (abortingForwarder) Forward(w http.ResponseWriter, _ *http.Request, _ core.Query) {
 	_, _ = io.WriteString(w, "half")
 	_ = http.NewResponseController(w).Flush()
 	panic(http.ErrAbortHandler)

@@ -73,7 +73,7 @@ func encodeCall(tb testing.TB, call *pb.ModelInferRequest) []byte {
 type hashingGateway struct {
 	NoFleet
 	gateway   *Gateway
-	forwarded core.Request
+	forwarded core.Query
 }
 
 func newHashingGateway() *hashingGateway {
@@ -91,7 +91,7 @@ func (*hashingGateway) BodyLimits() client.Limits {
 	return client.Limits{Size: l.Body, Buffer: l.Buffer, Stall: l.BodyStall}
 }
 
-func (h *hashingGateway) Forward(_ http.ResponseWriter, _ *http.Request, req core.Request) {
+func (h *hashingGateway) Forward(_ http.ResponseWriter, _ *http.Request, req core.Query) {
 	h.forwarded = req
 }
 
@@ -101,7 +101,7 @@ func (h *hashingGateway) hashesOf(tb testing.TB, method string, message []byte) 
 	r.ProtoMajor = 2
 	r.Header.Set("Content-Type", "application/grpc")
 	w := httptest.NewRecorder()
-	h.forwarded = core.Request{}
+	h.forwarded = core.Query{}
 	h.gateway.ServeHTTP(w, r)
 	if h.forwarded.Model == "" {
 		tb.Fatalf("the call was refused: %v", w.Header())

@@ -34,7 +34,7 @@ import (
 // grpcEchoer is a Forwarder that echoes the ID of each gRPC message.
 type grpcEchoer struct{ echo }
 
-func (s *grpcEchoer) Forward(w http.ResponseWriter, r *http.Request, req core.Request) {
+func (s *grpcEchoer) Forward(w http.ResponseWriter, r *http.Request, req core.Query) {
 	s.mu.Lock()
 	s.reqs = append(s.reqs, req)
 	s.mu.Unlock()
@@ -112,7 +112,7 @@ func TestCalls(t *testing.T) {
 		if err != nil || out.GetId() != id {
 			t.Errorf("%s: %v, %v", id, out, err)
 		}
-		want := core.Request{Model: "mistral", IsListed: true, URI: "/inference.GRPCInferenceService/ModelInfer", Frontend: core.GRPC, Affinity: "s1", Class: core.ClassLow}
+		want := core.Query{Request: core.Request{Model: "mistral", IsListed: true, URI: "/inference.GRPCInferenceService/ModelInfer", Frontend: core.GRPC, Class: core.ClassLow}, Affinity: "s1"}
 		got := pods.last()
 		want.Client, want.PromptBytes = got.Client, 5+proto.Size(in)
 		want.State = core.State{Kind: core.StateRequest, ID: id, Creates: true}

@@ -24,10 +24,10 @@ func marked(text string) string {
 func chatOf(messages ...string) string { return `"messages":[` + strings.Join(messages, ",") + `]` }
 
 // hashing returns a function that sends a body with the given fields, and returns the request for the pool.
-func hashing(t *testing.T) func(route, fields string) core.Request {
+func hashing(t *testing.T) func(route, fields string) core.Query {
 	e := newEngines(t, gateway.Policy{})
 	e.gateway = gateway.New(gateway.Options{Forward: e, CacheAware: func(core.ModelName) bool { return true }})
-	return func(route, fields string) core.Request {
+	return func(route, fields string) core.Query {
 		if got := e.served("", "POST /v1/"+route, `{"model":"v1",`+fields+`}`); got != "v1" {
 			t.Fatalf("%.100s: got %s", fields, got)
 		}

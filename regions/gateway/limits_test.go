@@ -22,7 +22,7 @@ import (
 
 // limitedPod returns a Forwarder that calls a function in place of a pod.
 func limitedPod(pod http.HandlerFunc) gateway.Forwarder {
-	return gatewaytest.Func(func(w http.ResponseWriter, r *http.Request, _ core.Request) { pod(w, r) })
+	return gatewaytest.Func(func(w http.ResponseWriter, r *http.Request, _ core.Query) { pod(w, r) })
 }
 
 // limitedGateway has one key, whose ID is "team", and a clock that the test sets.

@@ -25,10 +25,10 @@ func (NoFleet) Loading() bool { return false }
 func (NoFleet) RouteOf(core.ModelName) proxy.Route { return proxy.Route{} }
 
 // IsDown implements [Forwarder].
-func (NoFleet) IsDown(core.Request) bool { return false }
+func (NoFleet) IsDown(core.Query) bool { return false }
 
 // ShowDemand implements [Forwarder].
-func (NoFleet) ShowDemand(core.Request) {}
+func (NoFleet) ShowDemand(core.Query) {}
 
 // AwaitQuota implements [Forwarder]. There is no queue.
 func (NoFleet) AwaitQuota(context.Context, core.Request, core.Quota) bool { return false }
@@ -37,7 +37,7 @@ func (NoFleet) AwaitQuota(context.Context, core.Request, core.Quota) bool { retu
 func (NoFleet) FreeLimit(_, _ string) {}
 
 // Relay implements [Forwarder].
-func (NoFleet) Relay(w http.ResponseWriter, _ *http.Request, _ core.Request, _ proxy.Fleet) {
+func (NoFleet) Relay(w http.ResponseWriter, _ *http.Request, _ core.Query, _ proxy.Fleet) {
 	w.WriteHeader(http.StatusBadGateway)
 }
 
@@ -47,6 +47,6 @@ func (NoFleet) Statistics(context.Context) (modelstats.Report, error) {
 }
 
 // OllamaPages implements [Forwarder].
-func (NoFleet) OllamaPages(context.Context, string, []core.RegionID, core.Request) ([][]byte, error) {
+func (NoFleet) OllamaPages(context.Context, string, []core.RegionID, core.Query) ([][]byte, error) {
 	return nil, nil
 }

@@ -26,10 +26,10 @@ import (
 type echo struct {
 	gatewaytest.NoPods
 	mu   sync.Mutex
-	reqs []core.Request // under mu
+	reqs []core.Query // under mu
 }
 
-func (e *echo) Forward(w http.ResponseWriter, r *http.Request, req core.Request) {
+func (e *echo) Forward(w http.ResponseWriter, r *http.Request, req core.Query) {
 	e.mu.Lock()
 	e.reqs = append(e.reqs, req)
 	e.mu.Unlock()
@@ -42,11 +42,11 @@ func (e *echo) Forward(w http.ResponseWriter, r *http.Request, req core.Request)
 }
 
 // last returns the latest request.
-func (e *echo) last() core.Request {
+func (e *echo) last() core.Query {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if len(e.reqs) == 0 {
-		return core.Request{}
+		return core.Query{}
 	}
 	return e.reqs[len(e.reqs)-1]
 }
@@ -99,7 +99,7 @@ func TestOpenAI(t *testing.T) {
 				t.Errorf("%s: %d %.200s, want %.200s", tt.path, status, text, want)
 			}
 			got := pods.last()
-			want := core.Request{Model: tt.model, IsListed: tt.model != "a/b c", Client: got.Client, URI: tt.path, Frontend: core.OpenAI, Replayable: true, Streams: tt.streams, PromptBytes: tt.prompt}
+			want := core.Query{Request: core.Request{Model: tt.model, IsListed: tt.model != "a/b c", Client: got.Client, URI: tt.path, Frontend: core.OpenAI, Replayable: true, Streams: tt.streams, PromptBytes: tt.prompt}}
 			want.NoText = tt.path == "/v1/embeddings"
 			if fmt.Sprint(got) != fmt.Sprint(want) {
 				t.Errorf("%s: %+v, want %+v", tt.path, got, want)
@@ -293,7 +293,7 @@ func TestAffinity(t *testing.T) {
 // slowForwarder is a forwarder that waits for a minute before it wants the body.
 type slowForwarder struct{ echo }
 
-func (p *slowForwarder) Forward(w http.ResponseWriter, r *http.Request, req core.Request) {
+func (p *slowForwarder) Forward(w http.ResponseWriter, r *http.Request, req core.Query) {
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Time{})
 	wait(time.Minute)
 	p.echo.Forward(w, r, req)

@@ -24,7 +24,7 @@ type fakeSpiller struct {
 	ends chan core.End
 }
 
-func (a fakeSpiller) Forward(time.Time, core.Request) (*place.QueueLease, bool) {
+func (a fakeSpiller) Forward(time.Time, core.Query) (*place.QueueLease, bool) {
 	return &place.QueueLease{SpillLease: a}, true
 }
 func (a fakeSpiller) Region() core.RegionID { return "there" }
@@ -91,7 +91,7 @@ func TestBlackHoledRegionEndsStream(t *testing.T) {
 		front, client := listenInMemory(), &http.Transport{}
 		client.DialContext = front.dial
 		here := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			forward.Forward(w, r, core.Request{Model: "llama", Replayable: true, Streams: true})
+			forward.Forward(w, r, core.Query{Request: core.Request{Model: "llama", Replayable: true, Streams: true}})
 		})}
 		g.Go(func() { _ = here.Serve(front) })
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://here/v2/models/llama/generate_stream", strings.NewReader("{}"))

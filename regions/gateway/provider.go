@@ -26,7 +26,7 @@ func (g *Gateway) mayUseProviders(inbound *requestState) bool {
 }
 
 // providersFor returns the hosted providers that may serve a request, or nil.
-func (g *Gateway) providersFor(inbound *requestState, req *core.Request, fallback bool) *provider.Resort {
+func (g *Gateway) providersFor(inbound *requestState, req *core.Query, fallback bool) *provider.Resort {
 	if !g.mayUseProviders(inbound) {
 		return nil
 	}
@@ -85,10 +85,10 @@ func (it *itinerary) sendToProvider(w *missFilter) {
 		}
 	}()
 	defer w.catchAbort()
-	g.forwarder.Relay(w, r, core.Request{
+	g.forwarder.Relay(w, r, core.Query{Request: core.Request{
 		Model: ours, Frontend: core.OpenAI, Streams: req.Streams, Replayable: true, PromptBytes: req.PromptBytes, Until: req.Until,
 		Only: req.Only, Residency: req.Residency, CacheSalt: req.CacheSalt, Blocks: req.Blocks,
-	}, claim)
+	}}, claim)
 }
 
 // providerFailed reports whether a response is an error that the fleet might do better on.

@@ -63,28 +63,28 @@ func (h relay) serve(w http.ResponseWriter, r *http.Request, whole *lanes.Stream
 }
 
 // describe receives the body of a known route, and returns what decides about retries.
-func (h relay) describe(inbound *requestState, r *http.Request) (core.Request, error) {
+func (h relay) describe(inbound *requestState, r *http.Request) (core.Query, error) {
 	path, err := validate(r)
 	if err != nil {
-		return core.Request{}, err
+		return core.Query{}, err
 	}
 	if err := inbound.bindRequest(r); err != nil {
-		return core.Request{}, err
+		return core.Query{}, err
 	}
 	if inbound.route, err = routeOf(r, path, nil); err != nil && rpc.IsCall(r) {
-		return core.Request{}, err // the request may be a stream, whose body never ends
+		return core.Query{}, err // the request may be a stream, whose body never ends
 	}
 	if err != nil || inbound.route.isLocal() {
 		safe := err == nil || r.Method == http.MethodGet || r.Method == http.MethodOptions
-		return core.Request{Frontend: shape.FrontendOf(r), Aside: safe, Replayable: safe, Residency: inbound.residency}, nil
+		return core.Query{Request: core.Request{Frontend: shape.FrontendOf(r), Aside: safe, Replayable: safe, Residency: inbound.residency}}, nil
 	}
 	if err := inbound.parseOptions(r.Header); err != nil {
-		return core.Request{}, err
+		return core.Query{}, err
 	}
 	g := h.gateway
 	err = g.read(g.policy.Load(), inbound, r)
 	if no, ok := errors.AsType[*refusal](err); err != nil && (!ok || no.param != "model") { // a region may have a default model
-		return core.Request{}, err
+		return core.Query{}, err
 	}
 	req := g.request(inbound, r)
 	req.Same = core.Fingerprint{}

@@ -29,7 +29,7 @@ type engines struct {
 	tokens     map[string]string         // by key ID
 	refuse     map[core.ModelName]string // the Rhumb-Reason with which a model refuses requests
 	stored     map[string]string         // "MODEL ID" to the previous response's ID
-	reqs       []core.Request
+	reqs       []core.Query
 	last       string // path and body of the last forwarded request
 }
 
@@ -59,7 +59,7 @@ func (e *engines) setRoutes(routes ...names.Route) {
 	e.gateway.SetPolicy(e.policy)
 }
 
-func (e *engines) Forward(w http.ResponseWriter, r *http.Request, req core.Request) {
+func (e *engines) Forward(w http.ResponseWriter, r *http.Request, req core.Query) {
 	body, _ := io.ReadAll(r.Body)
 	e.reqs, e.last = append(e.reqs, req), r.URL.Path+" "+string(body)
 	e.lastOrigin = r.Header.Get("Origin")
@@ -237,10 +237,10 @@ type failingEngines struct {
 	down        map[core.ModelName]bool
 }
 
-func (e *failingEngines) IsDown(req core.Request) bool { return e.down[req.Model] }
-func (e *failingEngines) ShowDemand(core.Request)      {}
+func (e *failingEngines) IsDown(req core.Query) bool { return e.down[req.Model] }
+func (e *failingEngines) ShowDemand(core.Query)      {}
 
-func (e *failingEngines) Forward(w http.ResponseWriter, r *http.Request, req core.Request) {
+func (e *failingEngines) Forward(w http.ResponseWriter, r *http.Request, req core.Query) {
 	if e.refuse[req.Model] == "" {
 		e.engines.Forward(w, r, req)
 		return

@@ -50,11 +50,11 @@ func (g *Gateway) isUp(inbound *requestState, t names.Target) bool {
 }
 
 // needsOf returns the part of a request for a target that decides which pods and regions may serve it.
-func (g *Gateway) needsOf(inbound *requestState, t names.Target) core.Request {
-	return core.Request{
+func (g *Gateway) needsOf(inbound *requestState, t names.Target) core.Query {
+	return core.Query{Request: core.Request{
 		Model: t.Model, Version: inbound.versionAt(t), Frontend: inbound.route.frontend, Engine: inbound.route.engine,
 		Key: keyLabel(inbound.key), Team: g.tariffOf(inbound).team(), Only: inbound.key.Bound(), Residency: g.spillResidency(inbound),
-	}
+	}}
 }
 
 // canCharge reports whether a request's budgets, if it has any, could pay for a model.

@@ -17,11 +17,11 @@ import (
 
 // describeCacheLocked fills in the fields of c, the description of b as a candidate, that say how much of req's prompt b has
 // cached and what that is worth.
-func (p *Pool) describeCacheLocked(now time.Time, b *backend, req *core.Request, c *balance.Candidate) {
+func (p *Pool) describeCacheLocked(now time.Time, b *backend, req *core.Query, c *balance.Candidate) {
 	if len(req.Prefix) == 0 {
 		return
 	}
-	b.cache.match = p.matchLocked(now, b, req)
+	b.cache.match = p.matchLocked(now, b, &req.Request)
 	c.Cached = b.cache.retention.Expect(now, b.cache.match)
 	c.Continues = b.cache.match.Continues
 	c.ServiceBytes = b.model.latency.serviceBytes()
@@ -31,7 +31,7 @@ func (p *Pool) describeCacheLocked(now time.Time, b *backend, req *core.Request,
 // describeSharingLocked fills in, for each candidate, how much of req's prompt other conversations share, and how much other
 // text has recently been used in the candidate's cache. It returns the longest leading part of the prompt that any candidate
 // has been sent before.
-func (p *Pool) describeSharingLocked(now time.Time, choice *podChoice, req *core.Request) (longest prefix.Match) {
+func (p *Pool) describeSharingLocked(now time.Time, choice *podChoice, req *core.Query) (longest prefix.Match) {
 	if len(req.Prefix) == 0 {
 		return longest
 	}
@@ -40,7 +40,7 @@ func (p *Pool) describeSharingLocked(now time.Time, choice *podChoice, req *core
 			longest = b.cache.match
 		}
 	}
-	sharedBytes, sharedUses := p.sharedTexts.Find(now, req, longest.Whole.Bytes)
+	sharedBytes, sharedUses := p.sharedTexts.Find(now, &req.Request, longest.Whole.Bytes)
 	for i, b := range choice.backends {
 		var own prefix.Match
 		if b.cache.match.Whole.Bytes == longest.Whole.Bytes {
@@ -57,7 +57,7 @@ func (p *Pool) describeSharingLocked(now time.Time, choice *podChoice, req *core
 // addWarmPodsLocked adds to the candidates each full pod that has more of req's prompt cached than any pod with room. If
 // the selector picks such a pod, the request waits in the engine's own queue, where all agents count it. If that pod must
 // not be sent another request, the request waits in the gateway instead; choice.awaited lists those pods.
-func (p *Pool) addWarmPodsLocked(now time.Time, choice *podChoice, req *core.Request) {
+func (p *Pool) addWarmPodsLocked(now time.Time, choice *podChoice, req *core.Query) {
 	choice.awaited = choice.awaited[:0]
 	if len(req.Prefix) == 0 || len(req.Tried) > 0 || p.reserves.restrains(now, req) {
 		return
@@ -100,7 +100,7 @@ const (
 // crowdedFactor), and nothing else is known about the pod. Without first tokens, gauges or reported cache hits, the pod may
 // have a long queue and no cache at all. The candidates from index withRoom on are full and were added only for their
 // caches, so such a pod among them is removed.
-func (choice *podChoice) discountCrowdedCaches(now time.Time, req *core.Request, withRoom int) {
+func (choice *podChoice) discountCrowdedCaches(now time.Time, req *core.Query, withRoom int) {
 	if len(req.Prefix) == 0 || req.Streams {
 		return
 	}
@@ -124,7 +124,7 @@ func (choice *podChoice) discountCrowdedCaches(now time.Time, req *core.Request,
 // CachedPrefix returns how much of req's prompt the model's pods in rotation are expected to have cached, for comparing this
 // region with others. The result is zero if the caches of all the pods are off. Other regions probably run the same engine,
 // so their caches then attract no requests either.
-func (p *Pool) CachedPrefix(now time.Time, req core.Request) prefix.Outlook {
+func (p *Pool) CachedPrefix(now time.Time, req core.Query) prefix.Outlook {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var out prefix.Outlook
@@ -145,13 +145,13 @@ func (p *Pool) CachedPrefix(now time.Time, req core.Request) prefix.Outlook {
 		if b.open() == 0 || !b.fits(&req) {
 			continue
 		}
-		match := p.matchLocked(now, b, &req)
+		match := p.matchLocked(now, b, &req.Request)
 		out.Cached = max(out.Cached, b.cache.retention.Expect(now, match))
 		if match.Whole.Bytes > out.Longest.Whole.Bytes {
 			out.Longest = match
 		}
 	}
-	if sharedBytes, uses := p.sharedTexts.Find(now, &req, out.Longest.Whole.Bytes); sharedBytes == out.Longest.Whole.Bytes {
+	if sharedBytes, uses := p.sharedTexts.Find(now, &req.Request, out.Longest.Whole.Bytes); sharedBytes == out.Longest.Whole.Bytes {
 		out.SharedUses = uses
 	}
 	return out

@@ -30,7 +30,7 @@ func BenchmarkClaim(b *testing.B) {
 				return s
 			}
 			p := readyWith(o, text)
-			req := core.Request{Model: "llama", Affinity: "session-7", Client: netip.MustParseAddr("192.0.2.7"), URI: "/v2/models/llama/generate"}
+			req := core.Query{Request: core.Request{Model: "llama", Client: netip.MustParseAddr("192.0.2.7"), URI: "/v2/models/llama/generate"}, Affinity: "session-7"}
 			out := core.Outcome{End: core.EndServed, TTFT: 200 * time.Millisecond, Took: 4 * time.Second, Prompt: 2000}
 			now := epoch
 			b.ReportAllocs()
@@ -57,7 +57,7 @@ func numbered(n, slots int) (text string, ids []core.PodID) {
 }
 
 // setPrompt gives req a prompt whose first 48 blocks (14 kB) depend on system, and the rest on user.
-func setPrompt(req *core.Request, system, user uint64, blocks int) {
+func setPrompt(req *core.Query, system, user uint64, blocks int) {
 	req.Prefix = req.Prefix[:0]
 	for i := range uint64(blocks) {
 		id := system
@@ -75,21 +75,21 @@ func BenchmarkPoolSize(b *testing.B) {
 	for _, c := range []struct {
 		name string
 		pool func(pods string) *pool.Pool
-		fill func(req *core.Request, n uint64, ids []core.PodID)
+		fill func(req *core.Query, n uint64, ids []core.PodID)
 	}{
-		{"plain", ready, func(*core.Request, uint64, []core.PodID) {}},
-		{"lora", ready, func(req *core.Request, _ uint64, ids []core.PodID) {
+		{"plain", ready, func(*core.Query, uint64, []core.PodID) {}},
+		{"lora", ready, func(req *core.Query, _ uint64, ids []core.PodID) {
 			req.Adapter, req.Pods = "sql", ids[len(ids)/2:]
 		}},
-		{"new-prompts", caching, func(req *core.Request, n uint64, _ []core.PodID) { setPrompt(req, n, n, 72) }},
-		{"conversations", caching, func(req *core.Request, n uint64, _ []core.PodID) {
+		{"new-prompts", caching, func(req *core.Query, n uint64, _ []core.PodID) { setPrompt(req, n, n, 72) }},
+		{"conversations", caching, func(req *core.Query, n uint64, _ []core.PodID) {
 			setPrompt(req, 0, 1+n/4000*1000+n%1000, 69+int(n/1000%4)) // 1,000 at a time, of four turns each
 		}},
 	} {
 		for _, size := range []int{10, 100, 1000} {
 			b.Run(fmt.Sprint(c.name, "/", size), func(b *testing.B) {
 				text, ids := numbered(size, 8)
-				p, now, req := c.pool(text), epoch, core.Request{Model: "llama"}
+				p, now, req := c.pool(text), epoch, core.Query{Request: core.Request{Model: "llama"}}
 				out := core.Outcome{End: core.EndServed, TTFT: 200 * time.Millisecond, Took: 4 * time.Second, Prompt: 2000}
 				b.ReportAllocs()
 				for n := uint64(0); b.Loop(); n++ {
@@ -105,7 +105,7 @@ func BenchmarkPoolSize(b *testing.B) {
 					if refusal != pool.Claimed {
 						b.Fatal(refusal)
 					}
-					l.RecordResult(now, &req, pool.Served)
+					l.RecordResult(now, &req.Request, pool.Served)
 					l.Done(now, out)
 				}
 			})

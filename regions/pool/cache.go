@@ -131,17 +131,17 @@ func (p *Pool) matchLocked(now time.Time, b *backend, req *core.Request) prefix.
 
 // recordPrompt records that req's prompt is being sent to the lease's pod, which is expected to have cached that many bytes
 // of it.
-func (l *Lease) recordPrompt(now time.Time, req *core.Request, cached int) {
+func (l *Lease) recordPrompt(now time.Time, req *core.Query, cached int) {
 	if len(req.Prefix) > 0 {
 		l.indexPrompt(now, req)
 	}
-	l.prompt.size = sizeOf(req)
+	l.prompt.size = sizeOf(&req.Request)
 	l.prompt.unseen = max(1, req.PromptBytes-cached)
 	var seen int
 	if req.Prefix == nil {
-		seen, l.prompt.unseen = l.backend.unseenBytes(req, &l.pool.seen)
+		seen, l.prompt.unseen = l.backend.unseenBytes(&req.Request, &l.pool.seen)
 	}
-	l.quoteCachedTokens(now, req, seen)
+	l.quoteCachedTokens(now, &req.Request, seen)
 }
 
 // endPrompt removes the lease's request, which has ended with out, from the backend's book and the model's ledger.
@@ -156,9 +156,9 @@ func (l *Lease) endPrompt(now time.Time, out *core.Outcome) {
 }
 
 // indexPrompt records the hashes of req's prompt, so that later requests can find it in the cache of the lease's pod.
-func (l *Lease) indexPrompt(now time.Time, req *core.Request) {
+func (l *Lease) indexPrompt(now time.Time, req *core.Query) {
 	b := l.backend
-	l.pool.options.Prefixes.Add(now, string(b.pod.id), req)
+	l.pool.options.Prefixes.Add(now, string(b.pod.id), &req.Request)
 	l.pool.recordHintsLocked(now, b, req)
 	l.startTurn(now, req)
 	l.prompt.forecast = &prefix.Forecast{Match: b.cache.match, PromptBytes: req.PromptBytes, By: l.by}

@@ -20,8 +20,8 @@ func caching(text string) *pool.Pool {
 }
 
 // conversation returns a turn whose prompt has that many blocks: 5 KB for 32, and 60 KB for 72.
-func conversation(id uint64, blocks int) core.Request {
-	req := core.Request{Model: "llama", Streams: true, PromptBytes: prefix.Bytes(blocks)}
+func conversation(id uint64, blocks int) core.Query {
+	req := core.Query{Request: core.Request{Model: "llama", Streams: true, PromptBytes: prefix.Bytes(blocks)}}
 	for i := range uint64(blocks) {
 		req.Prefix = append(req.Prefix, (id<<8+i)*0x2545f4914f6cdd1d)
 	}
@@ -30,7 +30,7 @@ func conversation(id uint64, blocks int) core.Request {
 
 // complete runs a turn on the given pod, or on any. Its first token takes a second and the response
 // four, and the engine reports that cached of 1,000 prompt tokens were in its cache.
-func complete(t *testing.T, p *pool.Pool, now time.Time, req core.Request, cached int, on ...core.PodID) core.PodID {
+func complete(t *testing.T, p *pool.Pool, now time.Time, req core.Query, cached int, on ...core.PodID) core.PodID {
 	t.Helper()
 	req.Pods = on
 	l, refusal := p.Claim(now, req)
@@ -157,7 +157,7 @@ func TestOnlyAMuchSmallerBatchLowersAPodsWeight(t *testing.T) {
 		p.SetFacts(now, "a", "llama", core.Facts{At: now})
 		p.SetFacts(now, "b", "llama", core.Facts{At: now})
 		for range 10 {
-			p.Claim(now, core.Request{Model: "llama"})
+			p.Claim(now, core.Query{Request: core.Request{Model: "llama"}})
 		}
 		if a, _ := p.Pod("a", "llama"); a.InFlight != c.want {
 			t.Errorf("%s: the pod got %d requests, want %d", name, a.InFlight, c.want)
@@ -209,7 +209,7 @@ func TestQueueSeenTwiceByChanceDoesNotStarveAPod(t *testing.T) {
 		p.SetFacts(now, "b", "llama", onB)
 	}
 	for range 8 {
-		p.Claim(now, core.Request{Model: "llama"})
+		p.Claim(now, core.Query{Request: core.Request{Model: "llama"}})
 	}
 	if a, _ := p.Pod("a", "llama"); a.InFlight != 4 {
 		t.Errorf("the pod got %d of 8 requests: %+v", a.InFlight, a)
@@ -345,7 +345,7 @@ func TestRestartedPodGetsItsShareOfALightLoad(t *testing.T) {
 			p.Tick(now)
 		}
 		for range 10 {
-			p.Claim(now, core.Request{Model: "llama"})
+			p.Claim(now, core.Query{Request: core.Request{Model: "llama"}})
 		}
 		if a, _ := p.Pod("a", "llama"); a.InFlight != 5 {
 			t.Errorf("after a restart of %s: %s", name, show(p))

@@ -39,7 +39,7 @@ func (r *region) wantVerdict(when string, kind verdict.Kind, state core.PodState
 
 func TestBusyPodStaysIn(t *testing.T) {
 	r := newRegion(t, "a=llama:64")
-	stream := r.start(core.Request{Streams: true})
+	stream := r.start(core.Query{Request: core.Request{Streams: true}})
 	r.timeOut(stream.Progress().Mark)
 	for range 60 {
 		r.wantVerdict("while it delivers", verdict.Serving, core.PodReady)
@@ -48,7 +48,7 @@ func TestBusyPodStaysIn(t *testing.T) {
 	}
 	r.wait(time.Second)
 	r.wantVerdict("once it is silent", verdict.Paused, core.PodGone)
-	if _, refusal := r.pool.Claim(r.now, core.Request{Model: "llama"}); refusal != pool.NoPod || stream.PodWentDown() {
+	if _, refusal := r.pool.Claim(r.now, core.Query{Request: core.Request{Model: "llama"}}); refusal != pool.NoPod || stream.PodWentDown() {
 		t.Errorf("paused: claim %v, lost %v", refusal, stream.PodWentDown())
 	}
 	stream.Progress().Mark()
@@ -62,10 +62,10 @@ func TestBusyPodStaysIn(t *testing.T) {
 
 func TestBusyPodIsChosenLast(t *testing.T) {
 	r := newRegion(t, "a=llama:8 b=llama:4")
-	r.timeOut(r.start(core.Request{Pods: []core.PodID{"a"}}).Progress().Mark)
+	r.timeOut(r.start(core.Query{Pods: []core.PodID{"a"}}).Progress().Mark)
 	got := ""
 	for range 6 {
-		got += string(r.start(core.Request{}).Pod().ID)
+		got += string(r.start(core.Query{}).Pod().ID)
 	}
 	if got != "bbbbaa" {
 		t.Errorf("requests went to %s", got)
@@ -74,7 +74,7 @@ func TestBusyPodIsChosenLast(t *testing.T) {
 
 func TestFrozenPodIsPausedAtOnce(t *testing.T) {
 	r := newRegion(t, "a=llama:64")
-	stream := r.start(core.Request{Streams: true})
+	stream := r.start(core.Query{Request: core.Request{Streams: true}})
 	stream.Progress().Mark()
 	r.wait(pool.CanariesEvery)
 	r.timeOut(func() {})
@@ -89,7 +89,7 @@ func TestLeavingAPausedPodDoesNotEjectIt(t *testing.T) {
 	r := newRegion(t, "a=llama:64 b=llama:64")
 	var running []*pool.Lease
 	for range 20 {
-		running = append(running, r.start(core.Request{Pods: []core.PodID{"a"}}))
+		running = append(running, r.start(core.Query{Pods: []core.PodID{"a"}}))
 	}
 	r.timeOut(func() {})
 	for _, l := range running[1:] {
@@ -102,7 +102,7 @@ func TestLeavingAPausedPodDoesNotEjectIt(t *testing.T) {
 
 func TestRequestsOfADeadPodAreLost(t *testing.T) {
 	r := newRegion(t, "a=llama:64")
-	early, late := r.start(core.Request{}), r.start(core.Request{Streams: true})
+	early, late := r.start(core.Query{}), r.start(core.Query{Request: core.Request{Streams: true}})
 	r.wait(time.Second)
 	r.checked(verdict.Checks{Finding: verdict.NotReady})
 	if !early.PodWentDown() || early.Verdict(r.now).Kind != verdict.Dead {
@@ -114,7 +114,7 @@ func TestRequestsOfADeadPodAreLost(t *testing.T) {
 	}
 	r.wait(time.Second)
 	r.checked(recovered)
-	if next := r.start(core.Request{}); !late.PodWentDown() || next.PodWentDown() {
+	if next := r.start(core.Query{}); !late.PodWentDown() || next.PodWentDown() {
 		t.Errorf("after the restart: an old request is lost %v, a new one %v", late.PodWentDown(), next.PodWentDown())
 	}
 }
@@ -122,7 +122,7 @@ func TestRequestsOfADeadPodAreLost(t *testing.T) {
 // fill offers pod a requests for as long as the pool has room. The pod refuses all beyond capacity.
 func (r *region) fill(running *[]*pool.Lease, capacity int) (refused int) {
 	for {
-		l, refusal := r.pool.Claim(r.now, core.Request{Model: "llama", Pods: []core.PodID{"a"}})
+		l, refusal := r.pool.Claim(r.now, core.Query{Request: core.Request{Model: "llama"}, Pods: []core.PodID{"a"}})
 		switch {
 		case refusal != pool.Claimed:
 			return refused
@@ -164,7 +164,7 @@ func TestRefusalLowersSlotsAndEjectsNothing(t *testing.T) {
 func TestRefusalsOfOneSenderLimitNoOther(t *testing.T) {
 	r := newRegion(t, "a=llama:64")
 	refuse := func(key string) (asked bool) {
-		l, refusal := r.pool.Claim(r.now, core.Request{Model: "llama", Key: key})
+		l, refusal := r.pool.Claim(r.now, core.Query{Request: core.Request{Model: "llama", Key: key}})
 		if refusal == pool.Claimed {
 			l.RecordRefusal()
 			l.Done(r.now, core.Outcome{End: core.EndPodError})
@@ -173,7 +173,7 @@ func TestRefusalsOfOneSenderLimitNoOther(t *testing.T) {
 	}
 	asked := 0
 	for range 40 {
-		r.start(core.Request{Key: "good"})
+		r.start(core.Query{Request: core.Request{Key: "good"}})
 		for refuse("bad") {
 			asked++
 		}
@@ -194,14 +194,14 @@ func TestRefusalsOfOneSenderLimitNoOther(t *testing.T) {
 func TestRefusalsOfTwoSendersLimitNoOther(t *testing.T) {
 	r := newRegion(t, "a=llama:64")
 	refuse := func(key string, from core.RegionID) {
-		if l, refusal := r.pool.Claim(r.now, core.Request{Model: "llama", Key: key, From: from}); refusal == pool.Claimed {
+		if l, refusal := r.pool.Claim(r.now, core.Query{Request: core.Request{Model: "llama", Key: key, From: from}}); refusal == pool.Claimed {
 			l.RecordRefusal()
 			l.Done(r.now, core.Outcome{End: core.EndPodError})
 		}
 	}
 	var running []*pool.Lease
 	for range 20 {
-		running = append(running, r.start(core.Request{Key: "good"}))
+		running = append(running, r.start(core.Query{Request: core.Request{Key: "good"}}))
 		for _, from := range []core.RegionID{"", "us", "ap"} {
 			refuse("bad", from)
 			refuse("worse", from)
@@ -238,14 +238,14 @@ func TestRefusalIsForgottenWithoutLoad(t *testing.T) {
 func TestOnlyPodIsShownAsStalled(t *testing.T) {
 	r := newRegion(t, "a=llama:8")
 	r.canariesGet(core.SawTimeout)
-	r.start(core.Request{Streams: true})
+	r.start(core.Query{Request: core.Request{Streams: true}})
 	r.wait(10 * time.Second)
 	r.wantVerdict("silent", verdict.Full, core.PodReady)
 	r.wait(10 * time.Minute)
 	if got := r.wantVerdict("stalled", verdict.Failing, core.PodEjected); !strings.HasPrefix(got.Why, "stalled") {
 		t.Errorf("the reason is %q", got.Why)
 	}
-	r.start(core.Request{}) // it remains the last resort
+	r.start(core.Query{}) // it remains the last resort
 }
 
 // markUnready lists the pods of text again, with the given ones unready.
@@ -285,7 +285,7 @@ func TestUnreadyPodGetsOnlyWhatReadyPodsCannotTake(t *testing.T) {
 	if info, _ := p.Pod("a", "llama"); !strings.Contains(info.Why, "not ready in Kubernetes") {
 		t.Errorf("the reason is %q", info.Why)
 	}
-	if l, _ := p.Claim(epoch, core.Request{Model: "llama", Aside: true}); l.Pod().ID != "b" {
+	if l, _ := p.Claim(epoch, core.Query{Request: core.Request{Model: "llama", Aside: true}}); l.Pod().ID != "b" {
 		t.Error("a request without a slot went to the unready pod")
 	}
 	if got := claimedPods(t, p, 5); got != "bbbaa" {
@@ -322,7 +322,7 @@ func TestPodThatTurnsUnreadyKeepsItsRequestsAndState(t *testing.T) {
 	const text = "a=llama:8 b=llama:8"
 	p := caching(text)
 	complete(t, p, epoch, turn(1, 1), 0, "a")
-	pinned := core.Request{Model: "llama", Pods: []core.PodID{"a"}}
+	pinned := core.Query{Request: core.Request{Model: "llama"}, Pods: []core.PodID{"a"}}
 	running, _ := p.Claim(epoch, pinned)
 	before := running.Condition(epoch)
 	markUnready(p, text, "a")
@@ -344,7 +344,7 @@ func TestBurstWaitsForTheGuessOfAReadyPod(t *testing.T) {
 	markUnready(p, text, "a")
 	claimed := 0
 	for step := time.Duration(0); claimed < 200; step += 10 * time.Millisecond {
-		l, refusal := p.Claim(at(step), core.Request{Model: "llama"})
+		l, refusal := p.Claim(at(step), core.Query{Request: core.Request{Model: "llama"}})
 		switch {
 		case step > time.Minute || l == nil && refusal != pool.Full:
 			t.Fatalf("after %v and %d requests: %v", step, claimed, refusal)

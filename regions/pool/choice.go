@@ -134,7 +134,7 @@ func (p *Pool) allowedLocked(m *model, pods []core.PodID) []*backend {
 
 // maySample reports whether req has enough pods to choose from that a random sample of them should be tried first.
 // Selectors that hash or go round-robin need all pods, and never get a sample.
-func (m *model) maySample(req *core.Request) bool {
+func (m *model) maySample(req *core.Query) bool {
 	if len(m.backends) <= scanLimit || req.Pods != nil && len(req.Pods) <= 2*sampleSize {
 		return false
 	}
@@ -148,7 +148,7 @@ func (m *model) maySample(req *core.Request) bool {
 
 // hintedLocked returns the backends that may have req's prompt cached according to p.scratch.hints, which readHintsLocked
 // must have filled, and that req is allowed to use. The result is valid only until p.scratch.shortlist is filled again.
-func (p *Pool) hintedLocked(m *model, req *core.Request) []*backend {
+func (p *Pool) hintedLocked(m *model, req *core.Query) []*backend {
 	p.scratch.shortlist = p.scratch.shortlist[:0]
 	for _, holder := range p.scratch.hints.Holders {
 		if b := p.holders[holder].backend(m.name); b.allowed(req) {
@@ -159,14 +159,14 @@ func (p *Pool) hintedLocked(m *model, req *core.Request) []*backend {
 }
 
 // allowed reports whether b is not nil and req may use b's pod according to req.Pods.
-func (b *backend) allowed(req *core.Request) bool {
+func (b *backend) allowed(req *core.Query) bool {
 	return b != nil && (req.Pods == nil || slices.Contains(req.Pods, b.pod.id))
 }
 
 // sampleLocked returns a random sample of the backends that req is allowed to use. It adds the backends that may have req's
 // prompt cached, and one that has a connection which req could reuse. The result is valid only until p.scratch.shortlist is
 // filled again.
-func (p *Pool) sampleLocked(now time.Time, m *model, req *core.Request) []*backend {
+func (p *Pool) sampleLocked(now time.Time, m *model, req *core.Query) []*backend {
 	p.scratch.shortlist = p.hintedLocked(m, req)
 	add := func(b *backend) {
 		if b != nil && !slices.Contains(p.scratch.shortlist, b) {
@@ -188,12 +188,12 @@ func (p *Pool) sampleLocked(now time.Time, m *model, req *core.Request) []*backe
 
 // readHintsLocked fills p.scratch.hints with the pods that may have req's prompt cached, so that a large pool need not
 // examine every pod to find them. Only a pool with more than scanLimit pods uses hints.
-func (p *Pool) readHintsLocked(now time.Time, m *model, req *core.Request) {
+func (p *Pool) readHintsLocked(now time.Time, m *model, req *core.Query) {
 	if len(m.backends) <= scanLimit || len(req.Prefix) == 0 {
 		p.scratch.hints.Holders = p.scratch.hints.Holders[:0]
 		return
 	}
-	p.options.Prefixes.Hints(now, req, p.isHolderLocked, &p.scratch.hints)
+	p.options.Prefixes.Hints(now, &req.Request, p.isHolderLocked, &p.scratch.hints)
 }
 
 func (p *Pool) isHolderLocked(h prefix.Holder) bool { return p.holders[h] != nil }
@@ -201,9 +201,9 @@ func (p *Pool) isHolderLocked(h prefix.Holder) bool { return p.holders[h] != nil
 // recordHintsLocked records that req's prompt went to b's pod in the hints, by which a pool too large to scan finds the pods
 // that have a prompt cached. Recording begins at half of scanLimit pods, well before the hints are needed, so that
 // conversations keep their pods when the pool grows past that limit.
-func (p *Pool) recordHintsLocked(now time.Time, b *backend, req *core.Request) {
+func (p *Pool) recordHintsLocked(now time.Time, b *backend, req *core.Query) {
 	if len(b.model.backends) > scanLimit/2 {
-		p.options.Prefixes.AddHints(now, b.pod.holder, req)
+		p.options.Prefixes.AddHints(now, b.pod.holder, &req.Request)
 	}
 }
 
@@ -266,7 +266,7 @@ func (c *connected) take(now time.Time, b *backend, maxIdle time.Duration) bool 
 }
 
 // prefersConnected reports whether req should go to a pod with a recent connection when several pods are equally loaded.
-func (p *Pool) prefersConnected(m *model, req *core.Request) bool {
+func (p *Pool) prefersConnected(m *model, req *core.Query) bool {
 	if p.options.ReuseWithin <= 0 || req.Replayable || req.Frontend != core.HTTP || len(req.Prefix) > 0 {
 		return false
 	}

@@ -14,7 +14,7 @@ import (
 // countingSelector records the most candidates that it was given.
 type countingSelector struct{ most *int }
 
-func (s countingSelector) Select(_ time.Time, _ core.Request, among []balance.Candidate) int {
+func (s countingSelector) Select(_ time.Time, _ core.Query, among []balance.Candidate) int {
 	*s.most = max(*s.most, len(among))
 	return 0
 }
@@ -33,7 +33,7 @@ func TestLargePoolFillsEvenlyAndCompletely(t *testing.T) {
 	text, ids := numbered(400, 8)
 	for name, allowed := range map[string][]core.PodID{"all pods": nil, "an adapter's": ids[100:300], "a few": ids[7:10]} {
 		p, held := ready(text), map[core.PodID]int{}
-		req, size := core.Request{Model: "llama", Adapter: "sql", Pods: allowed}, len(allowed)
+		req, size := core.Query{Request: core.Request{Model: "llama", Adapter: "sql"}, Pods: allowed}, len(allowed)
 		if allowed == nil {
 			size = len(ids)
 		}
@@ -82,7 +82,7 @@ func TestConversationsKeepTheirPodsInALargePool(t *testing.T) {
 	text, _ := numbered(500, 8)
 	var here, there prefix.Index
 	first, second := cachingWith(&here, 1, text), cachingWith(&there, 2, text)
-	req, homes, used := core.Request{Model: "llama"}, map[uint64]core.PodID{}, map[core.PodID]bool{}
+	req, homes, used := core.Query{Request: core.Request{Model: "llama"}}, map[uint64]core.PodID{}, map[core.PodID]bool{}
 	for user := range uint64(conversations) {
 		setPrompt(&req, 0, 1+user, 70)
 		homes[user] = complete(t, first, epoch, req, 0)
@@ -145,7 +145,7 @@ func TestTrickleReusesConnections(t *testing.T) {
 		p, last, dials := reusing(c.pods), map[core.PodID]time.Time{}, 0
 		for n := range c.requests {
 			now := at(time.Duration(n) * 20 * time.Millisecond)
-			l, _ := p.Claim(now, core.Request{Model: "llama", Replayable: c.replayable})
+			l, _ := p.Claim(now, core.Query{Request: core.Request{Model: "llama", Replayable: c.replayable}})
 			if now.Sub(last[l.Pod().ID]) > reuseWithin {
 				dials++
 			}

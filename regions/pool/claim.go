@@ -23,7 +23,7 @@ const (
 	Full                 // the suitable pods have no free slot; queue and try again
 	NoPort               // the model has pods, and none has the port for the request; see [Pool.Check]
 	PinnedOut            // no pod that holds the request's state takes requests; see [Pool.Check]
-	HeldForCache         // the request should pass up a free slot for a pod with its prompt cached; see Request.HeldSince
+	HeldForCache         // the request should pass up a free slot for a pod with its prompt cached; see [core.Query.HeldSince]
 )
 
 // String returns the refusal's name in logs and metrics.
@@ -52,13 +52,13 @@ func (p *Pool) CountArrival(name core.ModelName) bool {
 // The pod must have a free slot for the model, counting the known requests of other agents. There are two exceptions: a
 // request with Aside set needs no slot, and while some pod has room, a request may instead be given a full pod that has its
 // prompt cached. For requests of low priority, see [Pool.SetLowShare].
-func (p *Pool) Claim(now time.Time, req core.Request) (*Lease, Refusal) {
+func (p *Pool) Claim(now time.Time, req core.Query) (*Lease, Refusal) {
 	lease, refusal := p.claim(now, &req)
 	p.metrics.claim(req.Model, refusal)
 	return lease, refusal
 }
 
-func (p *Pool) claim(now time.Time, req *core.Request) (*Lease, Refusal) {
+func (p *Pool) claim(now time.Time, req *core.Query) (*Lease, Refusal) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[req.Model]
@@ -66,8 +66,8 @@ func (p *Pool) claim(now time.Time, req *core.Request) (*Lease, Refusal) {
 		return nil, UnknownModel
 	}
 	p.tickLocked(now)
-	m.traffic.senders.Add(now, sender.Of(req))
-	p.reserves.renew(now, req)
+	m.traffic.senders.Add(now, sender.Of(&req.Request))
+	p.reserves.renew(now, &req.Request)
 	choice := &p.scratch.choice
 	refusal := p.findCandidatesLocked(now, choice, m, req)
 	if len(choice.backends) == 0 {
@@ -93,7 +93,7 @@ func (p *Pool) claim(now time.Time, req *core.Request) (*Lease, Refusal) {
 	if slices.Contains(choice.awaited, choice.backends[i]) {
 		return nil, HeldForCache
 	}
-	p.sharedTexts.Add(now, req, longest)
+	p.sharedTexts.Add(now, &req.Request, longest)
 	reuses := p.prefersConnected(m, req)
 	if reuses {
 		i = p.preferConnectedLocked(now, choice, m, i)
@@ -108,7 +108,7 @@ func (p *Pool) claim(now time.Time, req *core.Request) (*Lease, Refusal) {
 
 // ClaimSilent claims a free slot on a pod that is avoided only because it sends no output or does not answer its health
 // checks. Such a pod may just be busy. ClaimSilent returns nil if there is no such pod.
-func (p *Pool) ClaimSilent(now time.Time, req core.Request) *Lease {
+func (p *Pool) ClaimSilent(now time.Time, req core.Query) *Lease {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[req.Model]
@@ -133,7 +133,7 @@ func (p *Pool) ClaimSilent(now time.Time, req core.Request) *Lease {
 
 // occupyChosenLocked takes a slot of b, the chosen backend, for req. c is b's description as a candidate. If b's pod is a
 // data-parallel server, it also chooses one of the pod's ranks.
-func (p *Pool) occupyChosenLocked(now time.Time, b *backend, req *core.Request, c *balance.Candidate) *Lease {
+func (p *Pool) occupyChosenLocked(now time.Time, b *backend, req *core.Query, c *balance.Candidate) *Lease {
 	if !b.pod.ranks.areNamed(now) {
 		return p.occupyLocked(now, b, req, c.Cached)
 	}
@@ -146,7 +146,7 @@ func (p *Pool) occupyChosenLocked(now time.Time, b *backend, req *core.Request, 
 // findCandidatesLocked fills choice with the pods that may get req, and with the pods that are full. It returns the refusal
 // that applies if there is no candidate. In a large pool it first tries random samples, and examines all pods only if the
 // samples contain no pod that has a free slot and is free of suspicion.
-func (p *Pool) findCandidatesLocked(now time.Time, choice *podChoice, m *model, req *core.Request) Refusal {
+func (p *Pool) findCandidatesLocked(now time.Time, choice *podChoice, m *model, req *core.Query) Refusal {
 	p.readHintsLocked(now, m, req)
 	if m.loading.onDemand && !req.Aside {
 		return p.examineLoadedLocked(now, choice, m, req)
@@ -164,7 +164,7 @@ func (p *Pool) findCandidatesLocked(now time.Time, choice *podChoice, m *model, 
 // there is no candidate. Pods that have a free slot and are free of suspicion are preferred: if there are any, they are the
 // only candidates, and the result trusted is true. Otherwise the candidates are the pods that are suspect, or that have all
 // their slots in use but are not known to be full. A pod that is passed over as slow is a candidate only if it would be sooner.
-func (p *Pool) examineLocked(now time.Time, choice *podChoice, req *core.Request, among []*backend) (refusal Refusal, trusted bool) {
+func (p *Pool) examineLocked(now time.Time, choice *podChoice, req *core.Query, among []*backend) (refusal Refusal, trusted bool) {
 	refusal = NoPod
 	choice.truncate(0)
 	choice.full = choice.full[:0]
@@ -217,14 +217,14 @@ func (p *Pool) examineLocked(now time.Time, choice *podChoice, req *core.Request
 
 // holdsSlotFor reports whether req is a later step of a Triton sequence, for which the pod keeps a slot between steps. Such a
 // step must pass even if the pod is full, because the pod's other requests may be new sequences that wait for this one to end.
-func (b *backend) holdsSlotFor(req *core.Request) bool {
+func (b *backend) holdsSlotFor(req *core.Query) bool {
 	return b.facts.Sequences && req.State.Kind == core.StateSequence && !req.State.Creates
 }
 
 // trialPod returns the index of a candidate that req should test, or -1: a slow pod that is due for a trial, or an idle pod
 // that is newly readmitted after an ejection. The latter needs a request that could be retried on another pod. The choice
 // bypasses the selector, which would use such a pod only when all others are full, and so greatly delay the pod's recovery.
-func (choice *podChoice) trialPod(now time.Time, req *core.Request) int {
+func (choice *podChoice) trialPod(now time.Time, req *core.Query) int {
 	if len(req.Tried) > 0 || len(choice.backends) == 1 {
 		return -1
 	}

@@ -73,7 +73,7 @@ func (p *Pool) contextLimitLocked(b *backend) int64 {
 }
 
 // expectedTokens returns how much of a shared context of the size limit req is expected to need on b.
-func (b *backend) expectedTokens(req *core.Request, limit int64) int64 {
+func (b *backend) expectedTokens(req *core.Query, limit int64) int64 {
 	switch {
 	case req.Overflowed: // the estimate has failed, so assume the worst: a token has at least one byte
 		return min(limit, int64(max(req.PromptBytes, req.BodyBytes))+min(limit, cmp.Or(req.MaxTokens, limit)))
@@ -95,7 +95,7 @@ func (b *backend) expectedTokens(req *core.Request, limit int64) int64 {
 }
 
 // hasContextForLocked reports whether req fits in b's context, beside the requests that the pod holds.
-func (p *Pool) hasContextForLocked(now time.Time, b *backend, req *core.Request) bool {
+func (p *Pool) hasContextForLocked(now time.Time, b *backend, req *core.Query) bool {
 	limit := p.contextLimitLocked(b)
 	if limit == 0 {
 		return true
@@ -110,13 +110,13 @@ func (p *Pool) hasContextForLocked(now time.Time, b *backend, req *core.Request)
 }
 
 // isOvertaken reports whether req would pass a request that waits for room in b's context.
-func (c *modelContexts) isOvertaken(now time.Time, b *backend, req *core.Request) bool {
+func (c *modelContexts) isOvertaken(now time.Time, b *backend, req *core.Query) bool {
 	return req.Overtakes && c.awaited == b && now.Sub(c.awaitedAt) < freshFor
 }
 
 // awaitContextLocked records that req has found the pods in choice.full without room. If it is first in the queue, it gets
 // a claim on the emptiest shared context, so that a stream of small requests cannot keep it waiting.
-func (p *Pool) awaitContextLocked(now time.Time, choice *podChoice, m *model, req *core.Request) {
+func (p *Pool) awaitContextLocked(now time.Time, choice *podChoice, m *model, req *core.Query) {
 	if req.Overtakes {
 		return
 	}
@@ -130,7 +130,7 @@ func (p *Pool) awaitContextLocked(now time.Time, choice *podChoice, m *model, re
 }
 
 // holdContext counts req in the context of the lease's pod.
-func (l *Lease) holdContext(now time.Time, req *core.Request) {
+func (l *Lease) holdContext(now time.Time, req *core.Query) {
 	b := l.backend
 	if b.context.sharing == engine.NeverShared {
 		return

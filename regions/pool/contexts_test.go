@@ -24,12 +24,12 @@ func withContexts(p *pool.Pool, sharing engine.Sharing) *pool.Pool {
 	return p
 }
 
-func asking(promptTokens int) core.Request {
-	return core.Request{Model: "llama", Streams: true, PromptBytes: 4 * promptTokens, MaxTokens: 100}
+func asking(promptTokens int) core.Query {
+	return core.Query{Request: core.Request{Model: "llama", Streams: true, PromptBytes: 4 * promptTokens, MaxTokens: 100}}
 }
 
 // admitted returns the leases of as many copies of req as the pool takes.
-func admitted(p *pool.Pool, req core.Request) (leases []*pool.Lease) {
+func admitted(p *pool.Pool, req core.Query) (leases []*pool.Lease) {
 	for {
 		l, refusal := p.Claim(epoch, req)
 		if refusal != pool.Claimed {
@@ -82,14 +82,14 @@ func TestWhichContextsAreCounted(t *testing.T) {
 	for name, c := range map[string]struct {
 		sharing engine.Sharing
 		stated  int64
-		req     core.Request
+		req     core.Query
 		want    int
 	}{
 		"default flags":               {engine.ProbablyShared, 0, asking(12_000), 2},
 		"too long for an idle pod":    {engine.ProbablyShared, 0, asking(50_000), 1},
-		"short chats without a limit": {engine.ProbablyShared, 0, core.Request{Model: "llama", PromptBytes: 200}, 4},
-		"a limit that is not reached": {engine.ProbablyShared, 0, core.Request{Model: "llama", PromptBytes: 200, MaxTokens: 32_000}, 4},
-		"batches of embeddings":       {engine.ProbablyShared, 0, core.Request{Model: "llama", PromptBytes: 1 << 20, NoText: true}, 4},
+		"short chats without a limit": {engine.ProbablyShared, 0, core.Query{Request: core.Request{Model: "llama", PromptBytes: 200}}, 4},
+		"a limit that is not reached": {engine.ProbablyShared, 0, core.Query{Request: core.Request{Model: "llama", PromptBytes: 200, MaxTokens: 32_000}}, 4},
+		"batches of embeddings":       {engine.ProbablyShared, 0, core.Query{Request: core.Request{Model: "llama", PromptBytes: 1 << 20, NoText: true}}, 4},
 		"a stated size":               {engine.ProbablyShared, 4 * contextSize, asking(12_000), 4},
 		"a stated size, other flags":  {engine.PossiblyShared, contextSize, asking(12_000), 2},
 		"other flags":                 {engine.PossiblyShared, 0, asking(12_000), 4},

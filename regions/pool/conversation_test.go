@@ -20,11 +20,11 @@ func following(index *prefix.Index, text string) *pool.Pool {
 }
 
 // turn returns a conversation's nth request. It has a shared system prompt of 4,000 bytes, and 16,000 for each turn.
-func turn(id uint64, n int) core.Request {
+func turn(id uint64, n int) core.Query {
 	text := strings.Repeat("rule", 1000) + strings.Repeat(fmt.Sprintf("%8d", id), 2000*n)
 	var h prefix.Hasher
 	_, _ = h.Write([]byte(text))
-	return core.Request{Model: "llama", Streams: true, PromptBytes: len(text), Prefix: h.Blocks(), Blocks: h.Blocks()}
+	return core.Query{Request: core.Request{Model: "llama", Streams: true, PromptBytes: len(text), Prefix: h.Blocks(), Blocks: h.Blocks()}}
 }
 
 func TestConversationsSpreadAndThenStay(t *testing.T) {
@@ -96,7 +96,7 @@ func TestConversationLeavesASlowPod(t *testing.T) {
 				if pod == "a" {
 					out.Took = atHome
 				}
-				l, refusal := p.Claim(now, core.Request{Model: "llama", Streams: true, PromptBytes: 10_000, Pods: []core.PodID{pod}})
+				l, refusal := p.Claim(now, core.Query{Request: core.Request{Model: "llama", Streams: true, PromptBytes: 10_000}, Pods: []core.PodID{pod}})
 				if refusal != pool.Claimed {
 					t.Fatalf("claim of %s: %v", pod, refusal)
 				}
@@ -137,21 +137,21 @@ func TestShortChatsWithOneSystemPromptGetTheirOwnServers(t *testing.T) {
 func TestOnlyReusableTextGetsCredit(t *testing.T) {
 	later := at(time.Minute)
 	for name, c := range map[string]struct {
-		change func(*pool.Pool, *core.Request)
+		change func(*pool.Pool, *core.Query)
 		cached bool
 	}{
-		"the same model":  {func(*pool.Pool, *core.Request) {}, true},
-		"an adapter":      {func(_ *pool.Pool, req *core.Request) { req.Adapter = "sql" }, false},
-		"another version": {func(_ *pool.Pool, req *core.Request) { req.Version = 2 }, false},
-		"a restart": {func(p *pool.Pool, _ *core.Request) {
+		"the same model":  {func(*pool.Pool, *core.Query) {}, true},
+		"an adapter":      {func(_ *pool.Pool, req *core.Query) { req.Adapter = "sql" }, false},
+		"another version": {func(_ *pool.Pool, req *core.Query) { req.Version = 2 }, false},
+		"a restart": {func(p *pool.Pool, _ *core.Query) {
 			p.SetChecks(later, "a", "llama", checksFor[core.PodGone])
 			p.SetChecks(later, "a", "llama", checksFor[core.PodReady])
 		}, false},
-		"a restart with a slow start": {func(p *pool.Pool, _ *core.Request) {
+		"a restart with a slow start": {func(p *pool.Pool, _ *core.Query) {
 			p.SetChecks(later, "a", "llama", checksFor[core.PodGone])
 			p.SetChecks(later, "a", "llama", checksFor[core.PodWarming])
 		}, false},
-		"a new pod of that name": {func(p *pool.Pool, _ *core.Request) {
+		"a new pod of that name": {func(p *pool.Pool, _ *core.Query) {
 			p.SetPods(later, pods("b=llama:8"))
 			p.SetPods(later, pods("a=llama:8 b=llama:8"))
 			p.SetChecks(later, "a", "llama", checksFor[core.PodReady])

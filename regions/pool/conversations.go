@@ -50,8 +50,8 @@ func (p *Pool) ledgerLocked(now time.Time, m *model) *conversations.Ledger {
 func (p *pod) ledgerName() conversations.Name { return conversations.Name(p.holder) }
 
 // newTurnLocked adds req to m's ledger and returns its turn. It returns nil if the ledger does not track the request.
-func (p *Pool) newTurnLocked(now time.Time, m *model, req *core.Request) *conversations.Turn {
-	if !conversations.Counts(req) {
+func (p *Pool) newTurnLocked(now time.Time, m *model, req *core.Query) *conversations.Turn {
+	if !conversations.Counts(&req.Request) {
 		return nil
 	}
 	if ledger := p.ledgerLocked(now, m); !m.ledger.isOn && !ledger.KnowsSize() {
@@ -59,12 +59,12 @@ func (p *Pool) newTurnLocked(now time.Time, m *model, req *core.Request) *conver
 	}
 	p.turns++
 	const spread = 0x9e3779b97f4a7c15 // keeps the turn IDs of agents with similar seeds apart
-	return m.ledger.Arrive(now, p.options.Seed*spread+p.turns, uint32(sender.Of(req)), req)
+	return m.ledger.Arrive(now, p.options.Seed*spread+p.turns, uint32(sender.Of(&req.Request)), &req.Request)
 }
 
 // waitingTurnLocked returns the ledger of req's model, and the turn that [Pool.AnnounceTurn] has made for req. The turn is nil
 // once it has started or ended.
-func (p *Pool) waitingTurnLocked(now time.Time, req *core.Request) (*conversations.Ledger, *conversations.Turn) {
+func (p *Pool) waitingTurnLocked(now time.Time, req *core.Query) (*conversations.Ledger, *conversations.Turn) {
 	m := p.models[req.Model]
 	if m == nil {
 		m = p.removed[req.Model]
@@ -76,12 +76,12 @@ func (p *Pool) waitingTurnLocked(now time.Time, req *core.Request) (*conversatio
 }
 
 // AnnounceTurn adds a request that is still looking for a pod or a region to its model's ledger, and holds the request back if
-// the caches have no room for its conversation. Store the result in [core.Request.Announced]. Unless the result is 0,
+// the caches have no room for its conversation. Store the result in [core.Query.Announced]. Unless the result is 0,
 // call [Pool.ConcludeTurn] when the search ends.
 //
 // A request that has From set, because another region has sent it, cannot wait. It is therefore not held back if its
 // conversation has already moved to this region.
-func (p *Pool) AnnounceTurn(now time.Time, req core.Request) uint64 {
+func (p *Pool) AnnounceTurn(now time.Time, req core.Query) uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[req.Model]
@@ -102,7 +102,7 @@ func (p *Pool) AnnounceTurn(now time.Time, req core.Request) uint64 {
 }
 
 // usableLocked returns the named pod's backend for req's model if that backend meets req's constraints, and otherwise nil.
-func (p *Pool) usableLocked(name conversations.Name, req *core.Request) *backend {
+func (p *Pool) usableLocked(name conversations.Name, req *core.Query) *backend {
 	holder := p.holders[prefix.Holder(name)]
 	if holder == nil {
 		return nil
@@ -116,7 +116,7 @@ func (p *Pool) usableLocked(name conversations.Name, req *core.Request) *backend
 
 // AdviseTurn returns in which region req should run, judging by room in the caches. req must have been announced with
 // [Pool.AnnounceTurn], and targets lists the regions that it may spill over to.
-func (p *Pool) AdviseTurn(now time.Time, req *core.Request, targets []conversations.Target) conversations.Advice {
+func (p *Pool) AdviseTurn(now time.Time, req *core.Query, targets []conversations.Target) conversations.Advice {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	ledger, t := p.waitingTurnLocked(now, req)
@@ -127,18 +127,18 @@ func (p *Pool) AdviseTurn(now time.Time, req *core.Request, targets []conversati
 }
 
 // AskText records a request of the region's own clients, and returns its shared text; see [conversations.Ledger.Ask].
-func (p *Pool) AskText(now time.Time, req *core.Request, longest prefix.Match) soonest.Text {
+func (p *Pool) AskText(now time.Time, req *core.Query, longest prefix.Match) soonest.Text {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if m := p.models[req.Model]; m != nil {
-		return p.ledgerLocked(now, m).Ask(now, req, longest, m.caches.retention.Evicted(now))
+		return p.ledgerLocked(now, m).Ask(now, &req.Request, longest, m.caches.retention.Evicted(now))
 	}
 	return soonest.Text{}
 }
 
 // ConcludeTurn records in the ledger that req, which was passed to [Pool.AnnounceTurn], no longer looks for a pod or a region.
 // movedTo is the region to which the request has been sent, or empty if it was not sent to another region.
-func (p *Pool) ConcludeTurn(now time.Time, req *core.Request, movedTo core.RegionID) {
+func (p *Pool) ConcludeTurn(now time.Time, req *core.Query, movedTo core.RegionID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch ledger, t := p.waitingTurnLocked(now, req); {
@@ -155,7 +155,7 @@ func (p *Pool) ConcludeTurn(now time.Time, req *core.Request, movedTo core.Regio
 // keepToRoomLocked applies if req has reserved cache memory on a pod. It drops the other candidates whose caches cannot
 // spare room for req. If no candidate would be left, the pod with the reservation becomes the candidate although it is full,
 // and the request waits for it, inside the pod if that is allowed and otherwise in the gateway.
-func (p *Pool) keepToRoomLocked(now time.Time, choice *podChoice, m *model, req *core.Request) {
+func (p *Pool) keepToRoomLocked(now time.Time, choice *podChoice, m *model, req *core.Query) {
 	t := m.ledger.Waiting(req.Announced)
 	if t == nil {
 		return
@@ -182,7 +182,7 @@ func (p *Pool) keepToRoomLocked(now time.Time, choice *podChoice, m *model, req 
 
 // preferRoomyCaches drops the candidates whose caches a long conversation would overfill, unless that leaves none or the
 // request has reserved cache memory.
-func (choice *podChoice) preferRoomyCaches(m *model, req *core.Request) {
+func (choice *podChoice) preferRoomyCaches(m *model, req *core.Query) {
 	t := m.ledger.Waiting(req.Announced)
 	if t == nil || m.ledger.Reserved(t) != 0 {
 		return
@@ -193,7 +193,7 @@ func (choice *podChoice) preferRoomyCaches(m *model, req *core.Request) {
 
 // startTurn records in the model's ledger that req has started on the lease's pod. A prompt that the ledger does not track
 // is reported only to the meter that measures the size of the pod's cache.
-func (l *Lease) startTurn(now time.Time, req *core.Request) {
+func (l *Lease) startTurn(now time.Time, req *core.Query) {
 	m := l.backend.model
 	l.prompt.turn = m.ledger.Waiting(req.Announced)
 	if l.prompt.turn == nil {

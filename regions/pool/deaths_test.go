@@ -33,7 +33,7 @@ func TestOnlyAnUnannouncedDeathIsACrash(t *testing.T) {
 		"announced late":   {"a=llama:8", func(r *region) { find(r, verdict.Refused); terminate(r) }, 1, false},
 	} {
 		r := newRegion(t, c.pods)
-		lease := r.start(core.Request{})
+		lease := r.start(core.Query{})
 		c.events(r)
 		if deaths, crashed := lease.Deaths(), r.pool.Models(r.now, nil)[0].Crashed; len(deaths) != c.deaths || crashed != c.crashed {
 			t.Errorf("%s: deaths %v, crashed %t", name, deaths, crashed)

@@ -31,7 +31,7 @@ func (c *clinic) serve(n int) {
 	c.t.Helper()
 	for range n {
 		c.now = c.now.Add(10 * time.Millisecond)
-		l, refusal := c.Claim(c.now, core.Request{Model: "llama", Replayable: true})
+		l, refusal := c.Claim(c.now, core.Query{Request: core.Request{Model: "llama", Replayable: true}})
 		if refusal != pool.Claimed {
 			c.t.Fatalf("at %v: %v", c.now.Sub(epoch), refusal)
 		}
@@ -99,7 +99,7 @@ func TestPodOnTrialStaysAtOneSlotUntilItAnswers(t *testing.T) {
 	running := map[core.PodID]int{}
 	for i := range 40 {
 		now := at(6*time.Second + time.Duration(i)*100*time.Millisecond)
-		if l, _ := c.Claim(now, core.Request{Model: "llama", Replayable: true}); l != nil {
+		if l, _ := c.Claim(now, core.Query{Request: core.Request{Model: "llama", Replayable: true}}); l != nil {
 			running[l.Pod().ID]++
 		}
 	}
@@ -112,7 +112,7 @@ func TestPodOnTrialStaysAtOneSlotUntilItAnswers(t *testing.T) {
 // is retried elsewhere.
 func TestSuspectPodIsLastDuringRetry(t *testing.T) {
 	claim := func(p *pool.Pool) *pool.Lease {
-		l, refusal := p.Claim(epoch, core.Request{Model: "llama", Replayable: true})
+		l, refusal := p.Claim(epoch, core.Query{Request: core.Request{Model: "llama", Replayable: true}})
 		if refusal != pool.Claimed {
 			t.Fatal(refusal)
 		}
@@ -213,7 +213,7 @@ func TestTrialOfOneSlot(t *testing.T) {
 	c.now = c.now.Add(5 * time.Second)
 	count := map[core.PodID]int{}
 	for {
-		l, refusal := c.Claim(c.now, core.Request{Model: "llama"})
+		l, refusal := c.Claim(c.now, core.Query{Request: core.Request{Model: "llama"}})
 		if refusal != pool.Claimed {
 			break
 		}
@@ -232,13 +232,13 @@ func TestTrialUsesRetryableRequests(t *testing.T) {
 	c.serve(40)
 	c.now = c.now.Add(5 * time.Second)
 	for _, x := range []struct {
-		req  core.Request
+		req  core.Query
 		want bool
 	}{
-		{core.Request{Model: "llama"}, false},
-		{core.Request{Model: "llama", Replayable: true, Tried: []core.PodID{"a"}}, false},
-		{core.Request{Model: "llama", Replayable: true}, true},
-		{core.Request{Model: "llama", Replayable: true}, false},
+		{core.Query{Request: core.Request{Model: "llama"}}, false},
+		{core.Query{Request: core.Request{Model: "llama", Replayable: true}, Tried: []core.PodID{"a"}}, false},
+		{core.Query{Request: core.Request{Model: "llama", Replayable: true}}, true},
+		{core.Query{Request: core.Request{Model: "llama", Replayable: true}}, false},
 	} {
 		l, refusal := c.Claim(c.now, x.req)
 		if refusal != pool.Claimed || (l.Pod().ID == "b") != x.want {
@@ -253,7 +253,7 @@ func TestSlowStartContinuesAfterDisconnect(t *testing.T) {
 	p := ready("a=llama:8")
 	p.SetChecks(epoch, "a", "llama", checksFor[core.PodGone])
 	p.SetChecks(epoch, "a", "llama", checksFor[core.PodWarming])
-	l, _ := p.Claim(epoch, core.Request{Model: "llama", Streams: true})
+	l, _ := p.Claim(epoch, core.Query{Request: core.Request{Model: "llama", Streams: true}})
 	if got := room(p, at(5*time.Second)); got != 0 {
 		t.Fatalf("while its first byte is waited for there is room for %d more", got)
 	}

@@ -41,8 +41,8 @@ func (o *offer) mayHaveVersion(version int64) bool {
 }
 
 // fits reports whether the pod meets the request's port, version and fingerprint constraints.
-func (b *backend) fits(req *core.Request) bool {
-	if !b.hasAPI(req) || b.lacksVersion(req) {
+func (b *backend) fits(req *core.Query) bool {
+	if !b.hasAPI(&req.Request) || b.lacksVersion(req) {
 		return false
 	}
 	return req.Same == (core.Fingerprint{}) || req.Same == b.facts.Fingerprint
@@ -72,14 +72,14 @@ func (p *Pool) SetVersions(loaded map[core.Seat][]int64) {
 
 // lacksVersion reports whether req names a model version that this pod lacks and another pod has. If no pod is known to
 // have the version, any pod may be tried: it may just have loaded the version, and otherwise its error informs the client.
-func (b *backend) lacksVersion(req *core.Request) bool {
+func (b *backend) lacksVersion(req *core.Query) bool {
 	return !b.offer.mayHaveVersion(req.Version) && !Pinned(*req) && b.model.offers.versions[req.Version]
 }
 
 // Check tells whether it is worthwhile for req to wait for a pod of this pool, and returns [Claimed] if so. It returns
 // [NoPort] if no pod offers req's API, and [PinnedOut] if no pod that holds req's state takes requests. It does not reserve
 // a slot. A model without pods is worth waiting for, because it may be scaling up from zero.
-func (p *Pool) Check(req core.Request) Refusal {
+func (p *Pool) Check(req core.Query) Refusal {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[req.Model]
@@ -94,7 +94,7 @@ func (p *Pool) Check(req core.Request) Refusal {
 	for b := range p.eachAllowedLocked(m, req.Pods) {
 		switch {
 		case !b.discovery.listed, pinned && b.open() == 0:
-		case b.hasAPI(&req):
+		case b.hasAPI(&req.Request):
 			return Claimed
 		case b.open() > 0, req.Frontend != core.OpenAI && !b.discovery.terminating:
 			// The pod lacks the port. The lack is final for a pod in rotation, but not for an OpenAI
@@ -107,7 +107,7 @@ func (p *Pool) Check(req core.Request) Refusal {
 }
 
 // Pinned reports whether a request needs state that only the pods in req.Pods hold.
-func Pinned(req core.Request) bool { return req.Pods != nil && req.Adapter == "" }
+func Pinned(req core.Query) bool { return req.Pods != nil && req.Adapter == "" }
 
 // AllServe reports whether every pod of the named model has a port for the protocol f, and no pod limits a particular
 // sender. If not, a request further back in the queue may find a pod although the first request finds none.
@@ -119,7 +119,7 @@ func (p *Pool) AllServe(name core.ModelName, f core.Frontend) bool {
 }
 
 // Serves reports whether a pod in rotation, busy or not, has the model, the API and the version that req needs.
-func (p *Pool) Serves(req *core.Request) bool {
+func (p *Pool) Serves(req *core.Query) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[req.Model]
@@ -127,7 +127,7 @@ func (p *Pool) Serves(req *core.Request) bool {
 		return false
 	}
 	for b := range p.eachAllowedLocked(m, req.Pods) {
-		if b.offer.mayHaveVersion(req.Version) && b.open() > 0 && b.hasAPI(req) {
+		if b.offer.mayHaveVersion(req.Version) && b.open() > 0 && b.hasAPI(&req.Request) {
 			return true
 		}
 	}
@@ -135,7 +135,7 @@ func (p *Pool) Serves(req *core.Request) bool {
 }
 
 // Eligible returns the pods that could serve req now, whether or not they have a free slot.
-func (p *Pool) Eligible(req core.Request) []core.PodID {
+func (p *Pool) Eligible(req core.Query) []core.PodID {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[req.Model]
@@ -152,14 +152,14 @@ func (p *Pool) Eligible(req core.Request) []core.PodID {
 }
 
 // HasOther reports whether any pod other than the given pod could serve req now, whether or not it has a free slot.
-func (p *Pool) HasOther(req core.Request, than core.PodID) bool {
+func (p *Pool) HasOther(req core.Query, than core.PodID) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[req.Model]
 	return m != nil && p.hasOtherLocked(m, &req, than)
 }
 
-func (p *Pool) hasOtherLocked(m *model, req *core.Request, than core.PodID) bool {
+func (p *Pool) hasOtherLocked(m *model, req *core.Query, than core.PodID) bool {
 	for b := range p.eachAllowedLocked(m, req.Pods) {
 		if b.pod.id != than && b.open() > 0 && b.fits(req) {
 			return true
@@ -170,7 +170,7 @@ func (p *Pool) hasOtherLocked(m *model, req *core.Request, than core.PodID) bool
 
 // HasAlternative reports whether it is worth sending req to a pod other than the given pod. That is so if another pod could
 // serve req, with or without a free slot, and the model as a whole does not seem stalled.
-func (p *Pool) HasAlternative(req core.Request, to core.PodID) bool {
+func (p *Pool) HasAlternative(req core.Query, to core.PodID) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[req.Model]
@@ -203,7 +203,7 @@ func (p *Pool) SetContextSizes(listed map[core.Seat]int64, sharing map[core.Seat
 
 // preferLargeContexts acts if the context size of any candidate seems too small for req. It then keeps only the candidates
 // that are likeliest to hold the request; see offer.contextRank.
-func (choice *podChoice) preferLargeContexts(m *model, req *core.Request) {
+func (choice *podChoice) preferLargeContexts(m *model, req *core.Query) {
 	if !m.offers.contextsDiffer || len(req.Blocks) == 0 { // the size of a batch or a file says little about its context
 		return
 	}
@@ -252,7 +252,7 @@ func (o *offer) contextRank(tokens int64) int64 {
 // that report the same context size or a smaller one; if the lease's pod reports no size, they are the pods that report none
 // either. PodsWithTooSmallContext returns nil unless some other pod could serve req, whether or not that pod has a free
 // slot.
-func (l *Lease) PodsWithTooSmallContext(req *core.Request) []core.PodID {
+func (l *Lease) PodsWithTooSmallContext(req *core.Query) []core.PodID {
 	p := l.pool
 	m := l.backend.model
 	p.mu.Lock()

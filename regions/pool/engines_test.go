@@ -46,7 +46,7 @@ func TestOnlyARunningSequencePassesTheLimit(t *testing.T) {
 		p.SetFacts(epoch, "a", "llama", core.Facts{Sequences: c.hasBatcher})
 		claim(t, p, "llama")
 		state := core.State{Kind: core.StateSequence, ID: "7", Creates: c.starts}
-		if _, got := p.Claim(epoch, core.Request{Model: "llama", State: state}); got != c.want {
+		if _, got := p.Claim(epoch, core.Query{Request: core.Request{Model: "llama", State: state}}); got != c.want {
 			t.Errorf("%s: %v, want %v", name, got, c.want)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 func room(p *pool.Pool, now time.Time) int {
 	var held []*pool.Lease
 	for {
-		l, refusal := p.Claim(now, core.Request{Model: "llama"})
+		l, refusal := p.Claim(now, core.Query{Request: core.Request{Model: "llama"}})
 		if refusal != pool.Claimed {
 			break
 		}
@@ -81,7 +81,7 @@ func TestFewerSlotsThanRequests(t *testing.T) {
 	}
 	p.SetFacts(epoch, "a", "llama", silent(3, core.SlotsReported))
 	for i, l := range held {
-		_, refusal := p.Claim(epoch, core.Request{Model: "llama"})
+		_, refusal := p.Claim(epoch, core.Query{Request: core.Request{Model: "llama"}})
 		if refusal != pool.Full {
 			t.Fatalf("with %d in flight on 3 slots: %v", 8-i, refusal)
 		}
@@ -99,7 +99,7 @@ func TestFingerprints(t *testing.T) {
 	one, two := core.Fingerprint{Version: 1, ConfigHash: 7}, core.Fingerprint{Version: 2, ConfigHash: 7}
 	p := ready("a=llama:1 b=llama:1 c=llama:1")
 	same := func(f core.Fingerprint) pool.Refusal {
-		l, refusal := p.Claim(epoch, core.Request{Model: "llama", Same: f})
+		l, refusal := p.Claim(epoch, core.Query{Request: core.Request{Model: "llama"}, Same: f})
 		if refusal == pool.Claimed {
 			if l.Fingerprint() != f {
 				t.Errorf("given %+v, want %+v", l.Fingerprint(), f)
@@ -141,23 +141,23 @@ func TestRefusalsByKind(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		held int // of the two pods' slots, a's first
-		req  core.Request
+		req  core.Query
 		want pool.Refusal
 	}{
-		{"a free slot", 0, core.Request{}, pool.Claimed},
-		{"one of two", 1, core.Request{}, pool.Claimed},
-		{"none", 2, core.Request{}, pool.Full},
-		{"the tried one is full", 1, core.Request{Tried: []core.PodID{"a"}}, pool.Claimed},
-		{"the other is full", 1, core.Request{Tried: []core.PodID{"b"}}, pool.Full},
-		{"all tried and full", 2, core.Request{Tried: []core.PodID{"a", "b"}}, pool.AllTried},
-		{"by gRPC", 0, core.Request{Frontend: core.GRPC}, pool.Claimed},
-		{"by gRPC, and the only one is full", 1, core.Request{Frontend: core.GRPC}, pool.Full},
-		{"by gRPC, and the only one was tried", 0, core.Request{Frontend: core.GRPC, Tried: []core.PodID{"a"}}, pool.AllTried},
-		{"by a frontend that no pod has", 2, core.Request{Frontend: core.OpenAI}, pool.NoPod},
-		{"of a load that no pod has", 2, core.Request{Same: core.Fingerprint{Version: 1}}, pool.NoPod},
-		{"aside on full pods", 2, core.Request{Aside: true}, pool.Claimed},
-		{"without a slot, by a frontend that no pod has", 0, core.Request{Aside: true, Frontend: core.OpenAI}, pool.NoPod},
-		{"aside, all tried", 0, core.Request{Aside: true, Tried: []core.PodID{"a", "b"}}, pool.AllTried},
+		{"a free slot", 0, core.Query{}, pool.Claimed},
+		{"one of two", 1, core.Query{}, pool.Claimed},
+		{"none", 2, core.Query{}, pool.Full},
+		{"the tried one is full", 1, core.Query{Tried: []core.PodID{"a"}}, pool.Claimed},
+		{"the other is full", 1, core.Query{Tried: []core.PodID{"b"}}, pool.Full},
+		{"all tried and full", 2, core.Query{Tried: []core.PodID{"a", "b"}}, pool.AllTried},
+		{"by gRPC", 0, core.Query{Request: core.Request{Frontend: core.GRPC}}, pool.Claimed},
+		{"by gRPC, and the only one is full", 1, core.Query{Request: core.Request{Frontend: core.GRPC}}, pool.Full},
+		{"by gRPC, and the only one was tried", 0, core.Query{Request: core.Request{Frontend: core.GRPC}, Tried: []core.PodID{"a"}}, pool.AllTried},
+		{"by a frontend that no pod has", 2, core.Query{Request: core.Request{Frontend: core.OpenAI}}, pool.NoPod},
+		{"of a load that no pod has", 2, core.Query{Same: core.Fingerprint{Version: 1}}, pool.NoPod},
+		{"aside on full pods", 2, core.Query{Request: core.Request{Aside: true}}, pool.Claimed},
+		{"without a slot, by a frontend that no pod has", 0, core.Query{Request: core.Request{Aside: true, Frontend: core.OpenAI}}, pool.NoPod},
+		{"aside, all tried", 0, core.Query{Request: core.Request{Aside: true}, Tried: []core.PodID{"a", "b"}}, pool.AllTried},
 	} {
 		p := pool.New(pool.DefaultOptions())
 		p.SetPods(epoch, set)
@@ -181,7 +181,7 @@ func TestSlotlessRequests(t *testing.T) {
 	var held []*pool.Lease
 	var turns []core.PodID
 	for range 6 {
-		l, refusal := p.Claim(epoch, core.Request{Model: "llama", Aside: true})
+		l, refusal := p.Claim(epoch, core.Query{Request: core.Request{Model: "llama", Aside: true}})
 		if refusal != pool.Claimed {
 			t.Fatal(refusal)
 		}
@@ -219,7 +219,7 @@ func TestReports(t *testing.T) {
 	if got := room(p, at(200*time.Millisecond)); got != 2 {
 		t.Errorf("six are on it: room for %d", got)
 	}
-	l, _ := p.Claim(at(200*time.Millisecond), core.Request{Model: "llama"})
+	l, _ := p.Claim(at(200*time.Millisecond), core.Query{Request: core.Request{Model: "llama"}})
 	if got := room(p, at(200*time.Millisecond)); got != 1 {
 		t.Errorf("and one was sent since: room for %d", got)
 	}
@@ -289,7 +289,7 @@ func TestPeers(t *testing.T) {
 		t.Errorf("all have left: room for %d", got)
 	}
 	p.SetPeers(at(7*time.Second), "two", load(1<<32-1))
-	if _, refusal := p.Claim(at(7*time.Second), core.Request{Model: "llama"}); refusal != pool.Full {
+	if _, refusal := p.Claim(at(7*time.Second), core.Query{Request: core.Request{Model: "llama"}}); refusal != pool.Full {
 		t.Errorf("peer reports a huge load: %v", refusal)
 	}
 }

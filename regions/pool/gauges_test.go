@@ -41,7 +41,7 @@ func TestIdlePodTakesARequestAfterAnyGauges(t *testing.T) {
 				continue
 			}
 			report(core.Facts{}, time.Second)
-			lease, refusal := p.Claim(now, core.Request{Model: "llama"})
+			lease, refusal := p.Claim(now, core.Query{Request: core.Request{Model: "llama"}})
 			if refusal != pool.Claimed {
 				t.Fatalf("got %v from %+v", refusal, p.Pods())
 			}
@@ -107,7 +107,7 @@ func newHidingEngine(seed uint64, fits, tokens int) *hidingEngine {
 
 // offer reports whether the pool admits a request, which is late by ownDelay for a reason of its own.
 func (e *hidingEngine) offer(key string, class core.Class, ownDelay time.Duration) bool {
-	l, _ := e.pool.Claim(at(e.elapsed), core.Request{Model: "llama", Key: key, Class: class, Streams: true, PromptBytes: 200})
+	l, _ := e.pool.Claim(at(e.elapsed), core.Query{Request: core.Request{Model: "llama", Key: key, Class: class, Streams: true, PromptBytes: 200}})
 	if l != nil {
 		e.streams = append(e.streams, &engineStream{lease: l, sent: e.elapsed, ready: e.elapsed + ownDelay, limit: e.tokens + e.random.IntN(e.tokens)})
 	}

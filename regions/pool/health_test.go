@@ -54,7 +54,7 @@ func (r *region) wait(d time.Duration) {
 	}
 }
 
-func (r *region) start(req core.Request) *pool.Lease {
+func (r *region) start(req core.Query) *pool.Lease {
 	r.t.Helper()
 	req.Model = "llama"
 	l, refusal := r.pool.Claim(r.now, req)
@@ -66,7 +66,7 @@ func (r *region) start(req core.Request) *pool.Lease {
 
 // serve runs a stream whose first token takes ttft, without advancing the clock.
 func (r *region) serve(bytes int, ttft time.Duration) *pool.Lease {
-	l := r.start(core.Request{Streams: true, PromptBytes: bytes})
+	l := r.start(core.Query{Request: core.Request{Streams: true, PromptBytes: bytes}})
 	l.RecordFirstToken(r.now, ttft, bytes)
 	l.Done(r.now, core.Outcome{End: core.EndServed, TTFT: ttft, Took: time.Second, Parts: true})
 	return l
@@ -78,7 +78,7 @@ func (r *region) request(client string, result pool.Evidence) {
 	if result == pool.Served {
 		l = r.serve(1000, 100*time.Millisecond)
 	} else {
-		l = r.start(core.Request{})
+		l = r.start(core.Query{})
 		l.Done(r.now, core.Outcome{End: core.EndFailed})
 	}
 	l.RecordResult(r.now, &core.Request{Key: client}, result)
@@ -150,7 +150,7 @@ func TestFailing(t *testing.T) {
 			r.request(many(3*i+2), pool.FailedOnPod)
 		}, true},
 		{"one pod fails requests that the other serves", core.SawReady, func(r *region, i int) {
-			l := r.start(core.Request{Pods: []core.PodID{"a"}})
+			l := r.start(core.Query{Pods: []core.PodID{"a"}})
 			l.Done(r.now, core.Outcome{End: core.EndFailed})
 			l.RecordResult(r.now, &core.Request{Key: many(i)}, pool.FailedOnPod)
 		}, false},
@@ -183,7 +183,7 @@ func TestCrashIsNotFailing(t *testing.T) {
 	for range 3 {
 		var running []*pool.Lease
 		for range 40 {
-			running = append(running, r.start(core.Request{}))
+			running = append(running, r.start(core.Query{}))
 		}
 		r.wait(time.Second)
 		for i, l := range running {

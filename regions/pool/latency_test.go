@@ -17,7 +17,7 @@ func shares(t *testing.T, p *pool.Pool, now time.Time, n int) map[core.PodID]int
 	t.Helper()
 	got := map[core.PodID]int{}
 	for range n {
-		l, refusal := p.Claim(now, core.Request{Model: "llama"})
+		l, refusal := p.Claim(now, core.Query{Request: core.Request{Model: "llama"}})
 		if refusal != pool.Claimed {
 			t.Fatal(refusal)
 		}
@@ -96,18 +96,18 @@ func TestLongRequestTimeoutsDoNotEject(t *testing.T) {
 }
 
 func TestSmallRequestsSayLittleAboutALargeOne(t *testing.T) {
-	small := core.Request{PromptBytes: 700, MaxTokens: 8}
+	small := core.Query{Request: core.Request{PromptBytes: 700, MaxTokens: 8}}
 	for name, c := range map[string]struct {
-		served, held core.Request
+		served, held core.Query
 		isPatient    bool
 	}{
 		"the same size":             {small, small, false},
-		"twice the size":            {small, core.Request{PromptBytes: 1400, MaxTokens: 16}, false},
-		"a longer prompt":           {small, core.Request{PromptBytes: 2600, MaxTokens: 8}, true},
-		"a longer response":         {small, core.Request{PromptBytes: 700, MaxTokens: 60}, true},
-		"the first without a limit": {small, core.Request{PromptBytes: 700}, true},
-		"a longer stream":           {small, core.Request{PromptBytes: 700, Streams: true}, false},
-		"a large one after others":  {core.Request{PromptBytes: 2600}, core.Request{PromptBytes: 2600}, false},
+		"twice the size":            {small, core.Query{Request: core.Request{PromptBytes: 1400, MaxTokens: 16}}, false},
+		"a longer prompt":           {small, core.Query{Request: core.Request{PromptBytes: 2600, MaxTokens: 8}}, true},
+		"a longer response":         {small, core.Query{Request: core.Request{PromptBytes: 700, MaxTokens: 60}}, true},
+		"the first without a limit": {small, core.Query{Request: core.Request{PromptBytes: 700}}, true},
+		"a longer stream":           {small, core.Query{Request: core.Request{PromptBytes: 700, Streams: true}}, false},
+		"a large one after others":  {core.Query{Request: core.Request{PromptBytes: 2600}}, core.Query{Request: core.Request{PromptBytes: 2600}}, false},
 	} {
 		r := newRegion(t, "a=llama:4")
 		for range 5 {
@@ -129,7 +129,7 @@ func TestPublishedServiceTimeFollowsOnlyRealChanges(t *testing.T) {
 	serve := func(period, median time.Duration) (published []core.Micros) {
 		for end := now.Add(period); now.Before(end); now = now.Add(250 * time.Millisecond) {
 			took := time.Duration(float64(median) * math.Exp(1.3*rng.NormFloat64()))
-			l, _ := p.Claim(now, core.Request{Model: "llama"})
+			l, _ := p.Claim(now, core.Query{Request: core.Request{Model: "llama"}})
 			l.Done(now, core.Outcome{End: core.EndServed, TTFT: took, Took: took})
 			published = append(published, p.Models(now, nil)[0].Residence)
 		}

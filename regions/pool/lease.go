@@ -56,11 +56,11 @@ func (l *Lease) Pod() core.Pod { return *l.spec }
 
 // occupyLocked takes a slot of b for req and returns the lease. cached is the number of bytes of the prompt that b is
 // expected to have cached.
-func (p *Pool) occupyLocked(now time.Time, b *backend, req *core.Request, cached int) *Lease {
+func (p *Pool) occupyLocked(now time.Time, b *backend, req *core.Query, cached int) *Lease {
 	p.wakeLocked(b)
 	b.pod.lastClaim = p.claims
 	l := p.newLeaseLocked(b)
-	l.by = sender.Of(req)
+	l.by = sender.Of(&req.Request)
 	l.arrival = b.arrive(now)
 	p.notifyLoaded()
 	if req.Class < core.ClassNormal {
@@ -98,7 +98,7 @@ func (p *Pool) newLeaseLocked(b *backend) *Lease {
 
 // ClaimSamePod returns another lease on l's pod, even if that pod is full or out of rotation. It is for a request that can
 // neither wait nor go to another pod. l may already have been released.
-func (l *Lease) ClaimSamePod(now time.Time, req core.Request) *Lease {
+func (l *Lease) ClaimSamePod(now time.Time, req core.Query) *Lease {
 	p := l.pool
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -120,7 +120,7 @@ func (l *Lease) AddSlot(now time.Time) bool {
 		b.hold(now, false, &p.options)
 		return false
 	}
-	if l.slot.low != nil && p.isReservedLocked(now, b, &core.Request{Model: b.model.name, Class: core.ClassLow}) {
+	if l.slot.low != nil && p.isReservedLocked(now, b, &core.Query{Request: core.Request{Model: b.model.name, Class: core.ClassLow}}) {
 		return false
 	}
 	l.slot.extra++

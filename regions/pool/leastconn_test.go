@@ -83,7 +83,7 @@ func TestSlowStart(t *testing.T) {
 		p.SetChecks(epoch, "c", "llama", checksFor[core.PodWarming])
 		count := map[core.PodID]int{}
 		for range 100 {
-			l, refusal := p.Claim(at(c.warm), core.Request{Model: "llama"})
+			l, refusal := p.Claim(at(c.warm), core.Query{Request: core.Request{Model: "llama"}})
 			if refusal == pool.Full {
 				break
 			}
@@ -102,7 +102,7 @@ func TestOnlyASilentStreamPausesSlowStart(t *testing.T) {
 		p.SetChecks(epoch, "a", "llama", checksFor[core.PodWarming])
 		running := 0
 		for second := range 12 {
-			if l, _ := p.Claim(at(time.Duration(second)*time.Second), core.Request{Model: "llama", Streams: streams}); l != nil {
+			if l, _ := p.Claim(at(time.Duration(second)*time.Second), core.Query{Request: core.Request{Model: "llama", Streams: streams}}); l != nil {
 				running++
 			}
 		}
@@ -117,7 +117,7 @@ func TestWarmingAloneServes(t *testing.T) {
 	p.SetChecks(epoch, "a", "llama", checksFor[core.PodGone])
 	p.SetChecks(epoch, "a", "llama", checksFor[core.PodWarming])
 	claim(t, p, "llama")
-	if _, refusal := p.Claim(epoch, core.Request{Model: "llama"}); refusal != pool.Full {
+	if _, refusal := p.Claim(epoch, core.Query{Request: core.Request{Model: "llama"}}); refusal != pool.Full {
 		t.Errorf("a second request at once: %v", refusal)
 	}
 }

@@ -180,7 +180,7 @@ func (p *Pool) ModelsInUse(id core.PodID) (names []core.ModelName) {
 // to free a slot. The caller counts the limit on req's wait in the queue from that time. The result is now if such a pod is
 // working. If none of the model's pods is working, it is when one last was. If only pods that req cannot use are working, it
 // is the zero time.
-func (p *Pool) LastBusy(now time.Time, req core.Request) time.Time {
+func (p *Pool) LastBusy(now time.Time, req core.Query) time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[req.Model]

@@ -172,7 +172,7 @@ func (l *loading) measure(now time.Time, out *core.Outcome, running core.Micros,
 // returns the refusal that applies if there is no candidate. The candidates are the pods that already have the model in
 // memory (warm pods), unless the wait for those exceeds the cost of loading the model on another pod. That pod is then the
 // only candidate.
-func (p *Pool) examineLoadedLocked(now time.Time, choice *podChoice, m *model, req *core.Request) Refusal {
+func (p *Pool) examineLoadedLocked(now time.Time, choice *podChoice, m *model, req *core.Query) Refusal {
 	all := p.allowedLocked(m, req.Pods)
 	l := &m.loading
 	var warm, cold []*backend
@@ -220,10 +220,10 @@ func (p *Pool) examineLoadedLocked(now time.Time, choice *podChoice, m *model, r
 // conversation's history again. That happens on a pod that runs one request at a time, and so caches only one prompt, if
 // another conversation has used the pod since. The result is at most the time that loading the model takes, so that it alone
 // never justifies displacing another model.
-func (p *Pool) rereadDelayLocked(now time.Time, warm []*backend, req *core.Request) time.Duration {
+func (p *Pool) rereadDelayLocked(now time.Time, warm []*backend, req *core.Query) time.Duration {
 	var sent, kept int
 	for _, b := range warm {
-		match := p.matchLocked(now, b, req)
+		match := p.matchLocked(now, b, &req.Request)
 		if match.Continues {
 			sent = max(sent, match.Whole.Bytes)
 		}
@@ -255,7 +255,7 @@ func (p *Pool) cheapestLoadLocked(now time.Time, among []*backend, warm int) (be
 }
 
 // isUsable reports whether the pod can serve req, has not failed it already, and is neither suspect nor stalled.
-func (b *backend) isUsable(req *core.Request) bool {
+func (b *backend) isUsable(req *core.Query) bool {
 	return b.open() > 0 && b.fits(req) && b.trusted() && !b.stall.stalled && !slices.Contains(req.Tried, b.pod.id)
 }
 
@@ -274,7 +274,7 @@ func (b *backend) expectedDelay(now time.Time, o *Options) (delay time.Duration)
 // isWorthLoadingForTrial reports whether req should load the model on a pod that has nothing in memory, to show the pod's
 // pace. That is so for a slow pod that is due for a trial, and for a second pod once the first has worked for a while: one
 // user would otherwise stay on the pod that happened to load the model, however slow it is.
-func (b *backend) isWorthLoadingForTrial(now time.Time, req *core.Request) bool {
+func (b *backend) isWorthLoadingForTrial(now time.Time, req *core.Query) bool {
 	m, memory := b.model, &b.pod.memory
 	if !memory.lists || len(memory.listed) > 0 || memory.loading != nil {
 		return false

@@ -37,7 +37,7 @@ func TestModelsThatFitTogetherDoNotWaitForEachOther(t *testing.T) {
 		p := ollamas("a=llama,mistral", map[core.PodID][]core.ModelName{"a": {"llama"}})
 		for i := range 8 {
 			now := at(time.Duration(i) * time.Second)
-			if l, refusal := p.Claim(now, core.Request{Model: []core.ModelName{"llama", "mistral"}[i%2]}); l == nil {
+			if l, refusal := p.Claim(now, core.Query{Request: core.Request{Model: []core.ModelName{"llama", "mistral"}[i%2]}}); l == nil {
 				t.Errorf("%s: request %d: %v", name, i, refusal)
 			}
 			p.SetLoadedModels(now, "a", after)

@@ -212,7 +212,7 @@ func (b *backend) recordUse(now time.Time) {
 
 // isDueForTrial reports whether req should go to a slow pod, to show whether that has recovered. A long prompt would cost
 // its user more, so it is used only after more requests.
-func (b *backend) isDueForTrial(now time.Time, req *core.Request) bool {
+func (b *backend) isDueForTrial(now time.Time, req *core.Query) bool {
 	p := &b.pace
 	if p.slowdown == 0 || b.requests.inFlight > 0 || len(req.Tried) > 0 {
 		return false
@@ -224,7 +224,7 @@ func (b *backend) isDueForTrial(now time.Time, req *core.Request) bool {
 }
 
 // addSlowPodsLocked makes a candidate of each pod in choice.slow that would finish req sooner than the faster pods.
-func (p *Pool) addSlowPodsLocked(now time.Time, choice *podChoice, req *core.Request) {
+func (p *Pool) addSlowPodsLocked(now time.Time, choice *podChoice, req *core.Query) {
 	if len(choice.slow) == 0 {
 		return
 	}
@@ -241,7 +241,7 @@ func (p *Pool) addSlowPodsLocked(now time.Time, choice *podChoice, req *core.Req
 
 // roundsToWait returns how many service times it costs to keep req for the candidates and the full pods, or infinity if there
 // are none. A queue that has stood for some time will probably stand as long again, and req would delay all that join it.
-func (choice *podChoice) roundsToWait(now time.Time, m *model, req *core.Request) float64 {
+func (choice *podChoice) roundsToWait(now time.Time, m *model, req *core.Query) float64 {
 	held, slots := 0, 0
 	for _, pods := range [...][]*backend{choice.backends, choice.full} {
 		for _, b := range pods {

@@ -43,8 +43,8 @@ func forBothKinds(t *testing.T, newPool func() *pool.Pool, test func(*testing.T,
 
 func twoPods() *pool.Pool { return ready("a=llama:1 b=llama:1") }
 
-func (d *desk) request(c chat) core.Request {
-	return core.Request{Model: "llama", Replayable: true, Streams: d.streams, PromptBytes: 4 * c.prompt}
+func (d *desk) request(c chat) core.Query {
+	return core.Query{Request: core.Request{Model: "llama", Replayable: true, Streams: d.streams, PromptBytes: 4 * c.prompt}}
 }
 
 // finish ends the request of l, which began at d.now, and advances the time to its end.
@@ -63,7 +63,7 @@ func (d *desk) finish(l *pool.Lease, c chat) {
 	l.Done(d.now, out)
 }
 
-func (d *desk) claim(req core.Request) *pool.Lease {
+func (d *desk) claim(req core.Query) *pool.Lease {
 	d.t.Helper()
 	l, refusal := d.Claim(d.now, req)
 	if refusal != pool.Claimed {
@@ -247,7 +247,7 @@ func TestSlowPodTakesWhatItFinishesSooner(t *testing.T) {
 		d.ask(30, short)
 		req := d.request(short())
 		d.claim(req)
-		goesTo := func(req core.Request) core.PodID {
+		goesTo := func(req core.Query) core.PodID {
 			l, _ := d.Claim(d.now, req)
 			if l == nil {
 				return "queue"

@@ -74,7 +74,7 @@ func TestSlotThatAPeerFreesIsUsedBeforeTheNextScrape(t *testing.T) {
 	r.pool.SetPeers(r.now, "other", nil)
 	r.wait(500 * time.Millisecond)
 	for i, want := range []pool.Refusal{pool.Claimed, pool.Claimed, pool.Full} {
-		if _, got := r.pool.Claim(r.now, core.Request{Model: "llama"}); got != want {
+		if _, got := r.pool.Claim(r.now, core.Query{Request: core.Request{Model: "llama"}}); got != want {
 			t.Errorf("request %d: %v, want %v", i, got, want)
 		}
 	}

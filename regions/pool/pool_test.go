@@ -75,7 +75,7 @@ func readyWith(o pool.Options, text string) *pool.Pool {
 // claim claims or fails the test.
 func claim(t *testing.T, p *pool.Pool, model core.ModelName) *pool.Lease {
 	t.Helper()
-	l, refusal := p.Claim(epoch, core.Request{Model: model})
+	l, refusal := p.Claim(epoch, core.Query{Request: core.Request{Model: model}})
 	if refusal != pool.Claimed {
 		t.Fatalf("claim of %s: %v", model, refusal)
 	}
@@ -250,17 +250,17 @@ func TestRefusals(t *testing.T) {
 		{"made up by a client", nil, pool.UnknownModel},
 		{"Llama", nil, pool.UnknownModel},
 	} {
-		l, refusal := p.Claim(epoch, core.Request{Model: c.model, Tried: c.tried})
+		l, refusal := p.Claim(epoch, core.Query{Request: core.Request{Model: c.model}, Tried: c.tried})
 		if refusal != c.want || (l != nil) != (refusal == pool.Claimed) {
 			t.Errorf("claim of %q, tried %v: %v (lease %v), want %v", c.model, c.tried, refusal, l != nil, c.want)
 		}
 	}
 	p.SetChecks(epoch, "a", "llama", checksFor[core.PodDraining])
-	if _, refusal := p.Claim(epoch, core.Request{Model: "llama", Tried: []core.PodID{"a"}}); refusal != pool.NoPod {
+	if _, refusal := p.Claim(epoch, core.Query{Request: core.Request{Model: "llama"}, Tried: []core.PodID{"a"}}); refusal != pool.NoPod {
 		t.Errorf("none takes requests, yet %v", refusal)
 	}
 	p.SetPods(epoch, nil)
-	if _, refusal := p.Claim(epoch, core.Request{Model: "llama"}); refusal != pool.NoPod {
+	if _, refusal := p.Claim(epoch, core.Query{Request: core.Request{Model: "llama"}}); refusal != pool.NoPod {
 		t.Errorf("a model whose pods are all gone is %v", refusal)
 	}
 	families, err := o.Registry.Gather()

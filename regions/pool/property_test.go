@@ -24,8 +24,8 @@ func TestConcurrentClaims(t *testing.T) {
 			model := []core.ModelName{"llama", "mistral"}[g%2]
 			for i := range 500 {
 				p.CountArrival(model)
-				l, refusal := p.Claim(epoch, core.Request{Model: model})
-				for ; refusal == pool.Full; l, refusal = p.Claim(epoch, core.Request{Model: model}) {
+				l, refusal := p.Claim(epoch, core.Query{Request: core.Request{Model: model}})
+				for ; refusal == pool.Full; l, refusal = p.Claim(epoch, core.Query{Request: core.Request{Model: model}}) {
 					runtime.Gosched()
 				}
 				if g == 0 && i%50 == 0 {
@@ -174,7 +174,7 @@ func (m *machine) takes(id core.PodID, name core.ModelName) bool {
 }
 
 func (m *machine) claim(t *rapid.T, name core.ModelName, tried []core.PodID) {
-	lease, refusal := m.pool.Claim(m.now, core.Request{Model: name, Tried: tried})
+	lease, refusal := m.pool.Claim(m.now, core.Query{Request: core.Request{Model: name}, Tried: tried})
 	able, left := 0, 0
 	for id := range m.set {
 		if m.able(id, name) {

@@ -121,14 +121,14 @@ func (rs *ranks) areNamed(now time.Time) bool {
 
 // chooseRankLocked chooses a rank of b's pod for req, and returns the rank and how many bytes of the prompt it is expected
 // to have cached. server is b's description as a candidate.
-func (p *Pool) chooseRankLocked(now time.Time, b *backend, req *core.Request, server *balance.Candidate) (chosen *rank, cached int) {
+func (p *Pool) chooseRankLocked(now time.Time, b *backend, req *core.Query, server *balance.Candidate) (chosen *rank, cached int) {
 	rs := b.pod.ranks
 	candidates := p.scratch.rankCandidates[:0]
 	longest := 0
 	for _, r := range rs.all {
 		r.match = prefix.Match{}
 		if b.cache.match.Whole.Bytes > 0 && len(req.Prefix) > 0 {
-			r.match = prefix.Within(now.Sub(b.cache.emptied), p.options.Prefixes.Find(now, r.holder, req))
+			r.match = prefix.Within(now.Sub(b.cache.emptied), p.options.Prefixes.Find(now, r.holder, &req.Request))
 		}
 		longest = max(longest, r.match.Whole.Bytes)
 	}
@@ -192,7 +192,7 @@ func (r *leaseRank) release() {
 }
 
 // occupyRank counts the lease's request on a rank of its pod.
-func (l *Lease) occupyRank(now time.Time, r *rank, req *core.Request) {
+func (l *Lease) occupyRank(now time.Time, r *rank, req *core.Query) {
 	l.rank = leaseRank{chosen: r, of: l.backend.pod.ranks}
 	r.inFlight++
 	r.prefill += l.stream.uncached
@@ -202,7 +202,7 @@ func (l *Lease) occupyRank(now time.Time, r *rank, req *core.Request) {
 	r.lastClaim = l.pool.claims
 	if l.prompt.forecast != nil {
 		l.prompt.forecast.Match = r.match
-		l.pool.options.Prefixes.Add(now, r.holder, req)
+		l.pool.options.Prefixes.Add(now, r.holder, &req.Request)
 		r.recent.Add(now, r.match, prefix.Bytes(len(req.Prefix)))
 	}
 }

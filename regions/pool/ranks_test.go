@@ -15,7 +15,7 @@ type seat struct {
 	rank int
 }
 
-func startOnRank(t *testing.T, p *pool.Pool, now time.Time, req core.Request) (*pool.Lease, seat) {
+func startOnRank(t *testing.T, p *pool.Pool, now time.Time, req core.Query) (*pool.Lease, seat) {
 	t.Helper()
 	l, refusal := p.Claim(now, req)
 	if refusal != pool.Claimed {
@@ -62,14 +62,14 @@ func TestRankWithOtherSendersRequestsIsAvoided(t *testing.T) {
 	p := caching("a=llama:64")
 	p.SetRanks(epoch, "a", []capacity.Load{{Running: 9}, {}, {Running: 9}})
 	for range 8 {
-		if _, got := startOnRank(t, p, epoch, core.Request{Model: "llama"}); got.rank != 1 {
+		if _, got := startOnRank(t, p, epoch, core.Query{Request: core.Request{Model: "llama"}}); got.rank != 1 {
 			t.Fatalf("a request went to rank %d", got.rank)
 		}
 	}
 }
 
 func TestServerThatRefusesARankChoosesForAWhile(t *testing.T) {
-	p, req := caching("a=llama:64"), core.Request{Model: "llama"}
+	p, req := caching("a=llama:64"), core.Query{Request: core.Request{Model: "llama"}}
 	p.SetRanks(epoch, "a", make([]capacity.Load, 2))
 	refused, _ := startOnRank(t, p, epoch, req)
 	refused.RecordRankAccepted(epoch, false)
@@ -187,7 +187,7 @@ func TestServerMayReadAllItsPromptsOnOneRank(t *testing.T) {
 		r.pool.SetRanks(r.now, "a", make([]capacity.Load, ranks))
 		begun := r.now
 		for range 4 {
-			l := r.start(core.Request{Streams: true, PromptBytes: 1_000_000})
+			l := r.start(core.Query{Request: core.Request{Streams: true, PromptBytes: 1_000_000}})
 			l.RecordRankAccepted(r.now, false) // so that the server chooses the ranks
 		}
 		for r.status().Failing == 0 && r.now.Sub(begun) < time.Hour {

@@ -92,7 +92,7 @@ func (rs *reserves) renew(now time.Time, req *core.Request) {
 // restrains reports whether req must leave some slots free, because it has low priority and its model has recently had
 // requests of a higher priority. A request that resumes a stream, or whose state is on a pod, is exempt, because it belongs
 // to work that has already been admitted.
-func (rs *reserves) restrains(now time.Time, req *core.Request) bool {
+func (rs *reserves) restrains(now time.Time, req *core.Query) bool {
 	if !rs.yields(req.Class) || req.UsesReserve || req.Same != (core.Fingerprint{}) || Pinned(*req) {
 		return false
 	}
@@ -103,7 +103,7 @@ func (rs *reserves) restrains(now time.Time, req *core.Request) bool {
 // isReservedLocked reports whether b's remaining free slots are reserved for higher priorities, so that req may not take
 // one. If this agent has no request of low priority running for the model, req may take any slot, so that a batch job never
 // starves.
-func (p *Pool) isReservedLocked(now time.Time, b *backend, req *core.Request) bool {
+func (p *Pool) isReservedLocked(now time.Time, b *backend, req *core.Query) bool {
 	if !p.reserves.restrains(now, req) {
 		return false
 	}

@@ -8,10 +8,12 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
-func lowRequest() core.Request { return core.Request{Model: "llama", Class: core.ClassLow} }
+func lowRequest() core.Query {
+	return core.Query{Request: core.Request{Model: "llama", Class: core.ClassLow}}
+}
 
 // roomFor returns how many such requests could start.
-func roomFor(p *pool.Pool, now time.Time, req core.Request) int {
+func roomFor(p *pool.Pool, now time.Time, req core.Query) int {
 	lease, _ := p.Claim(now, req)
 	if lease == nil {
 		return 0
@@ -22,7 +24,7 @@ func roomFor(p *pool.Pool, now time.Time, req core.Request) int {
 
 func TestReserveLastsFifteenMinutesAfterAUser(t *testing.T) {
 	p := ready("a=llama:8")
-	p.Claim(epoch, core.Request{Model: "llama", Aside: true})
+	p.Claim(epoch, core.Query{Request: core.Request{Model: "llama", Aside: true}})
 	if got := roomFor(p, epoch, lowRequest()); got != 8 {
 		t.Errorf("without users: room for %d, want 8", got)
 	}
@@ -40,7 +42,7 @@ func TestLowRequestsLeaveTheReserve(t *testing.T) {
 	for name, c := range map[string]struct {
 		users, peers, room int
 		share              core.Permille
-		req                core.Request
+		req                core.Query
 	}{
 		"users count":         {users: 2, room: 4},
 		"other agents count":  {users: 1, peers: 2, room: 3},
@@ -48,10 +50,10 @@ func TestLowRequestsLeaveTheReserve(t *testing.T) {
 		"a full pod":          {users: 8},
 		"another share":       {users: 1, share: 500, room: 3},
 		"no reserve":          {users: 1, share: core.Whole, room: 7},
-		"spilled in":          {users: 1, req: core.Request{From: "us"}, room: 5},
-		"a load test":         {users: 1, req: core.Request{UsesReserve: true}, room: 7},
-		"pinned":              {users: 1, req: core.Request{Pods: []core.PodID{"a"}}, room: 7},
-		"continuations":       {users: 1, req: core.Request{Same: weights}, room: 7},
+		"spilled in":          {users: 1, req: core.Query{Request: core.Request{From: "us"}}, room: 5},
+		"a load test":         {users: 1, req: core.Query{Request: core.Request{UsesReserve: true}}, room: 7},
+		"pinned":              {users: 1, req: core.Query{Pods: []core.PodID{"a"}}, room: 7},
+		"continuations":       {users: 1, req: core.Query{Same: weights}, room: 7},
 	} {
 		p := ready("a=llama:8")
 		p.SetFacts(epoch, "a", "llama", core.Facts{Fingerprint: weights, Active: -1, Waiting: -1})

@@ -40,7 +40,7 @@ func TestRestingChangesNoSum(t *testing.T) {
 		now = now.Add(time.Duration(rng.IntN(60)) * time.Millisecond)
 		switch name := nthModel(rng.IntN(models)); rng.IntN(7) {
 		case 0:
-			if l, _ := p.Claim(now, core.Request{Model: name}); l != nil {
+			if l, _ := p.Claim(now, core.Query{Request: core.Request{Model: name}}); l != nil {
 				leases = append(leases, l)
 			}
 		case 1, 2:
@@ -87,9 +87,9 @@ func TestRequestVisitsOnlyModelsInUse(t *testing.T) {
 	for i := range 500 {
 		p.SetFacts(now, "p", nthModel(i), core.Facts{Engine: "m1", Active: -1, Waiting: -1})
 	}
-	first, _ := p.Claim(now, core.Request{Model: "m1"})
-	p.Claim(now, core.Request{Model: "m1"})
-	if _, refusal := p.Claim(now, core.Request{Model: "m2"}); refusal != Full {
+	first, _ := p.Claim(now, core.Query{Request: core.Request{Model: "m1"}})
+	p.Claim(now, core.Query{Request: core.Request{Model: "m1"}})
+	if _, refusal := p.Claim(now, core.Query{Request: core.Request{Model: "m2"}}); refusal != Full {
 		t.Fatalf("a model on a full engine: %v", refusal)
 	}
 	p.Tick(now.Add(time.Second))
@@ -112,7 +112,7 @@ func BenchmarkRequestAmongModels(b *testing.B) {
 			p, now := crowdedPool(o, models), restEpoch
 			for b.Loop() {
 				now = now.Add(10 * time.Microsecond)
-				l, _ := p.Claim(now, core.Request{Model: "m0"})
+				l, _ := p.Claim(now, core.Query{Request: core.Request{Model: "m0"}})
 				l.Done(now, core.Outcome{End: core.EndServed})
 			}
 		})

@@ -135,7 +135,7 @@ func (b *backend) parallel() int {
 // mayQueueLocked reports whether b's pod, which holds inFlight requests, may be sent req although req will have to wait
 // inside it. It may not if that would exceed the operator's maximum, a limit learned from the pod's refusals or a shared
 // context, or during the pause after a refusal.
-func (p *Pool) mayQueueLocked(now time.Time, b *backend, req *core.Request, inFlight int) bool {
+func (p *Pool) mayQueueLocked(now time.Time, b *backend, req *core.Query, inFlight int) bool {
 	given, _ := b.given(now, &p.options)
 	limit := b.size.estimator.Refusals.Slots(cmp.Or(given.Configured, math.MaxInt))
 	return inFlight < limit && !b.refusals.isPaused(now) && p.hasContextForLocked(now, b, req)
@@ -294,7 +294,7 @@ func (b *backend) checkGauges(now time.Time, f *core.Facts, streams capacity.Loa
 }
 
 // holdLocked records that a request must wait in the gateway for the pods in choice.full, which may raise their limits.
-func (p *Pool) holdLocked(now time.Time, choice *podChoice, m *model, req *core.Request) {
+func (p *Pool) holdLocked(now time.Time, choice *podChoice, m *model, req *core.Query) {
 	if !m.traffic.hold(now) {
 		return
 	}

@@ -14,7 +14,7 @@ import (
 // openStream claims a pod for a stream with a 1,000-byte prompt.
 func openStream(t *testing.T, p *pool.Pool, now time.Time, blocks ...uint64) *pool.Lease {
 	t.Helper()
-	l, refusal := p.Claim(now, core.Request{Model: "llama", Streams: true, PromptBytes: 1000, Prefix: blocks})
+	l, refusal := p.Claim(now, core.Query{Request: core.Request{Model: "llama", Streams: true, PromptBytes: 1000, Prefix: blocks}})
 	if refusal != pool.Claimed {
 		t.Fatalf("claim: %v", refusal)
 	}
@@ -84,7 +84,7 @@ func TestPromptFirstTokensRaiseUnknownSlots(t *testing.T) {
 
 	p = inferring("a=llama b=llama")
 	for range 20 {
-		l, _ := p.Claim(epoch, core.Request{Model: "llama", Streams: true, Pods: []core.PodID{"a"}})
+		l, _ := p.Claim(epoch, core.Query{Request: core.Request{Model: "llama", Streams: true}, Pods: []core.PodID{"a"}})
 		l.RecordFirstToken(epoch, time.Second, 0)
 	}
 	p.Tick(at(time.Second))
@@ -223,7 +223,7 @@ func TestBurstBetweenStepsDoesNotHideTheBatchSize(t *testing.T) {
 	p := inferring("a=llama")
 	first := claim(t, p, "llama")
 	for range 39 {
-		first.ClaimSamePod(epoch, core.Request{Model: "llama"})
+		first.ClaimSamePod(epoch, core.Query{Request: core.Request{Model: "llama"}})
 	}
 	for i, waiting := range []int{0, 32, 32, 32, 0} {
 		now := at(time.Duration(1+i) * time.Second)
@@ -257,7 +257,7 @@ func TestPassingAQueueProvesNoSize(t *testing.T) {
 	offerJob := func() {
 		for i := 0; i < 120 && len(queues["a"])+len(queues["b"]) < 100; i++ {
 			now = now.Add(8 * time.Millisecond)
-			if l, _ := p.Claim(now, core.Request{Model: "llama"}); l != nil {
+			if l, _ := p.Claim(now, core.Query{Request: core.Request{Model: "llama"}}); l != nil {
 				queues[l.Pod().ID] = append(queues[l.Pod().ID], running{l, now})
 			}
 		}
@@ -283,7 +283,7 @@ func TestQueueWithAPolicyStaysInTriton(t *testing.T) {
 		p := inferring(pods)
 		p.SetFacts(epoch, "a", "llama", core.Facts{Active: -1, Batch: 1, OwnQueue: true, At: epoch})
 		for range 100 {
-			p.Claim(epoch, core.Request{Model: "llama"})
+			p.Claim(epoch, core.Query{Request: core.Request{Model: "llama"}})
 		}
 		if got := p.Pods()[0].InFlight; got != want {
 			t.Errorf("%s: the pod has %d requests, want %d", pods, got, want)

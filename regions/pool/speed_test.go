@@ -34,7 +34,7 @@ func (r *region) serveOne(rng *rand.Rand, key string, w workload) {
 	token := w.slower * math.Exp(0.15*rng.NormFloat64()) * float64(20*time.Millisecond)
 	ttft := time.Duration(token * (1 + float64(prompt)/w.read))
 	took := ttft + time.Duration(token*float64(output))
-	l := r.start(core.Request{Key: key, Streams: w.streams, PromptBytes: 4 * prompt})
+	l := r.start(core.Query{Request: core.Request{Key: key, Streams: w.streams, PromptBytes: 4 * prompt}})
 	if w.streams {
 		l.RecordFirstToken(r.now, ttft, 4*prompt)
 	} else {
@@ -156,7 +156,7 @@ func TestFullerBatchIsNoSlowdown(t *testing.T) {
 		r, rng := settledRegion(t, chats)
 		usual := r.status().Speed
 		for range 50 {
-			r.start(core.Request{Streams: true}).RecordFirstToken(r.now, time.Millisecond, 0)
+			r.start(core.Query{Request: core.Request{Streams: true}}).RecordFirstToken(r.now, time.Millisecond, 0)
 		}
 		r.serveFor(10*time.Second, rng, chats.slowerBy(c.factor))
 		if got := r.status().Speed.Slowdown(usual); got > 1 != c.isSlow {
@@ -176,7 +176,7 @@ func TestColdCacheIsNotSlow(t *testing.T) {
 			if i < systemPrompts {
 				ttft = time.Second
 			}
-			l := r.start(core.Request{Streams: true, PromptBytes: 40_000, Blocks: h.Blocks()})
+			l := r.start(core.Query{Request: core.Request{Streams: true, PromptBytes: 40_000, Blocks: h.Blocks()}})
 			l.RecordFirstToken(r.now, ttft, 40_000)
 			l.Done(r.now, core.Outcome{End: core.EndServed})
 			r.wait(250 * time.Millisecond)
@@ -215,7 +215,7 @@ func TestLateTokensCountBeforeTheyArrive(t *testing.T) {
 	r, _ := settledRegion(t, chats)
 	usual := r.status().StartSpeed
 	for range 8 {
-		r.start(core.Request{Streams: true, PromptBytes: 4000}).Progress().Mark()
+		r.start(core.Query{Request: core.Request{Streams: true, PromptBytes: 4000}}).Progress().Mark()
 		r.wait(2 * time.Second)
 	}
 	if got := r.status().StartSpeed.Slowdown(usual); got < 5 {
@@ -231,7 +231,7 @@ func TestOverdueCallsCountBeforeTheyFinish(t *testing.T) {
 		usual := r.status().Speed
 		for i := range 40 {
 			if i < 10 {
-				r.start(core.Request{PromptBytes: 4000}).Progress().Mark()
+				r.start(core.Query{Request: core.Request{PromptBytes: 4000}}).Progress().Mark()
 			}
 			if othersFinish {
 				r.serveOne(rng, "", calls)
@@ -252,7 +252,7 @@ func TestDelayOfConcurrentStreamsCounts(t *testing.T) {
 		for range 20 {
 			var group []*pool.Lease
 			for range 8 {
-				group = append(group, r.start(core.Request{Streams: true, PromptBytes: 4000}))
+				group = append(group, r.start(core.Query{Request: core.Request{Streams: true, PromptBytes: 4000}}))
 			}
 			for i, l := range group {
 				l.RecordFirstToken(r.now, ttft(i+1), 4000)

@@ -33,23 +33,23 @@ func (r *region) timeToStall(limit time.Duration, each func()) time.Duration {
 
 func TestStallDetection(t *testing.T) {
 	const never = 5 * time.Minute
-	stream, whole := core.Request{Streams: true, PromptBytes: 1000}, core.Request{PromptBytes: 1000}
+	stream, whole := core.Query{Request: core.Request{Streams: true, PromptBytes: 1000}}, core.Query{Request: core.Request{PromptBytes: 1000}}
 	for _, c := range []struct {
 		name     string
-		requests []core.Request // the pod has three slots
+		requests []core.Query // the pod has three slots
 		tokens   bool
 		canary   core.Sight
 		want     time.Duration
 	}{
-		{"a stream gets no token", []core.Request{stream}, false, core.SawTimeout, 7 * time.Second},
-		{"streams that take all slots get no token", []core.Request{stream, stream, stream}, false, core.SawTimeout, 7 * time.Second},
-		{"a whole response does not come", []core.Request{whole}, false, core.SawTimeout, 7 * time.Second},
-		{"a whole response is just long", []core.Request{whole}, false, core.SawReady, never},
-		{"a stream gets tokens while canaries would queue", []core.Request{stream}, true, core.SawTimeout, never},
-		{"whole responses take all slots", []core.Request{whole, whole, whole}, false, core.SawTimeout, 14 * time.Second},
-		{"a huge prompt is read", []core.Request{{Streams: true, PromptBytes: 200_000}}, false, core.SawTimeout, 63 * time.Second},
-		{"canaries cannot tell, and a stream gets no token", []core.Request{stream}, false, 0, 15 * time.Second},
-		{"canaries cannot tell, and a whole response may just be long", []core.Request{whole}, false, 0, time.Minute},
+		{"a stream gets no token", []core.Query{stream}, false, core.SawTimeout, 7 * time.Second},
+		{"streams that take all slots get no token", []core.Query{stream, stream, stream}, false, core.SawTimeout, 7 * time.Second},
+		{"a whole response does not come", []core.Query{whole}, false, core.SawTimeout, 7 * time.Second},
+		{"a whole response is just long", []core.Query{whole}, false, core.SawReady, never},
+		{"a stream gets tokens while canaries would queue", []core.Query{stream}, true, core.SawTimeout, never},
+		{"whole responses take all slots", []core.Query{whole, whole, whole}, false, core.SawTimeout, 14 * time.Second},
+		{"a huge prompt is read", []core.Query{{Request: core.Request{Streams: true, PromptBytes: 200_000}}}, false, core.SawTimeout, 63 * time.Second},
+		{"canaries cannot tell, and a stream gets no token", []core.Query{stream}, false, 0, 15 * time.Second},
+		{"canaries cannot tell, and a whole response may just be long", []core.Query{whole}, false, 0, time.Minute},
 		{"the pod is idle", nil, false, core.SawTimeout, never},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -80,7 +80,7 @@ func TestStallDetection(t *testing.T) {
 
 func TestOneStalledPodIsFenced(t *testing.T) {
 	r := newRegion(t, "a=llama:2 b=llama:2")
-	stuck := r.start(core.Request{Streams: true})
+	stuck := r.start(core.Query{Request: core.Request{Streams: true}})
 	r.canary = func(pod core.PodID) core.Sight {
 		if pod == stuck.Pod().ID {
 			return core.SawTimeout
@@ -99,14 +99,14 @@ func TestOneStalledPodIsFenced(t *testing.T) {
 		t.Errorf("pods: %s", got)
 	}
 	for range 2 {
-		if l := r.start(core.Request{}); l.Pod().ID == stuck.Pod().ID {
+		if l := r.start(core.Query{}); l.Pod().ID == stuck.Pod().ID {
 			t.Error("the stalled pod got a request")
 		}
 	}
-	if _, refusal := r.pool.Claim(r.now, core.Request{Model: "llama"}); refusal != pool.Full {
+	if _, refusal := r.pool.Claim(r.now, core.Query{Request: core.Request{Model: "llama"}}); refusal != pool.Full {
 		t.Errorf("with the other pod full: %v", refusal)
 	}
-	r.start(core.Request{Pods: []core.PodID{stuck.Pod().ID}}) // its state is nowhere else
+	r.start(core.Query{Pods: []core.PodID{stuck.Pod().ID}}) // its state is nowhere else
 
 	stuck.Progress().Mark()
 	r.wait(time.Second)
@@ -122,11 +122,11 @@ func TestQuietRegionStallsAsAWhole(t *testing.T) {
 		checked[pod] = true
 		return core.SawTimeout
 	}
-	r.start(core.Request{Streams: true})
+	r.start(core.Query{Request: core.Request{Streams: true}})
 	if r.wait(8 * time.Second); r.status().Failing != 0 || len(checked) != 1 {
 		t.Fatalf("one silent pod: failing is %d, and canaries went to %v", r.status().Failing, checked)
 	}
-	r.start(core.Request{Streams: true})
+	r.start(core.Query{Request: core.Request{Streams: true}})
 	for _, wait := range []time.Duration{8 * time.Second, 5 * time.Minute} {
 		if r.wait(wait); r.status().Failing != evict.SilentShare || !r.pool.ShouldDivert(r.now, "llama") {
 			t.Fatalf("two silent pods: failing is %d", r.status().Failing)
@@ -135,7 +135,7 @@ func TestQuietRegionStallsAsAWhole(t *testing.T) {
 	if r.wait(5 * time.Minute); r.status().Failing != core.Whole {
 		t.Error("the model is not failing after ten minutes")
 	}
-	r.start(core.Request{}) // a request with nowhere else to go still gets a pod
+	r.start(core.Query{}) // a request with nowhere else to go still gets a pod
 	r.canariesGet(core.SawReady)
 	if took := r.timeToRecovery(); took > 10*time.Second {
 		t.Errorf("recovery began %s after the repair", took)
@@ -146,7 +146,7 @@ func TestCanaryErrorsEndAStallOnlyIfTheyLast(t *testing.T) {
 	for sight, staysOut := range map[core.Sight]bool{core.SawNotReady: true, core.SawReady: false, 0: false} {
 		r := newRegion(t, "a=llama:2")
 		r.canariesGet(core.SawTimeout)
-		stuck := r.start(core.Request{Streams: true})
+		stuck := r.start(core.Query{Request: core.Request{Streams: true}})
 		r.wait(time.Minute)
 		stuck.Done(r.now, core.Outcome{End: core.EndFailed})
 		r.canariesGet(sight)
@@ -172,7 +172,7 @@ func TestIdleEngineIsCheckedWhenAnotherStalls(t *testing.T) {
 			checks++
 			return sight
 		}
-		r.start(core.Request{Streams: true, Pods: []core.PodID{"a"}})
+		r.start(core.Query{Request: core.Request{Streams: true}, Pods: []core.PodID{"a"}})
 		r.pool.SetFacts(r.now, "b", "llama", core.Facts{At: r.now})
 		r.wait(14 * time.Second)
 		if got := r.status().Failing; got != want {
@@ -191,7 +191,7 @@ func TestEngineCounterShowsProgress(t *testing.T) {
 		r.wait(time.Second)
 		r.canariesGet(core.SawTimeout) // they queue behind the responses
 		for range 6 {
-			r.start(core.Request{PromptBytes: 1000})
+			r.start(core.Query{Request: core.Request{PromptBytes: 1000}})
 		}
 		generated := int64(100)
 		took := r.timeToStall(time.Minute, func() {
@@ -217,7 +217,7 @@ func TestPodOfUnknownSizeMayBeFull(t *testing.T) {
 		r := newRegion(t, "a=llama")
 		var earlier []*pool.Lease
 		for range c.ranAtOnce {
-			earlier = append(earlier, r.start(core.Request{}))
+			earlier = append(earlier, r.start(core.Query{}))
 		}
 		for _, l := range slices.Backward(earlier) {
 			l.Done(r.now, core.Outcome{End: core.EndServed, TTFT: time.Second, Took: time.Second})
@@ -225,8 +225,8 @@ func TestPodOfUnknownSizeMayBeFull(t *testing.T) {
 		r.pool.SetFacts(r.now, "a", "llama", core.Facts{Active: -1, Waiting: -1, Generated: c.generated, At: r.now})
 		r.wait(time.Second)
 		r.canariesGet(core.SawTimeout)
-		r.start(core.Request{})
-		r.start(core.Request{})
+		r.start(core.Query{})
+		r.start(core.Query{})
 		if got := r.timeToStall(5*time.Minute, func() {}); got != c.want {
 			t.Errorf("%s: stalled after %s, want %s", name, got, c.want)
 		}
@@ -249,9 +249,9 @@ func TestOnlyAStillCounterWithoutPromptsProvesAStall(t *testing.T) {
 	} {
 		r := newRegion(t, "a=llama:4")
 		r.canariesGet(core.SawTimeout)
-		stream := r.start(core.Request{Streams: true})
+		stream := r.start(core.Query{Request: core.Request{Streams: true}})
 		if stream.RecordFirstToken(r.now, time.Second, 10); c.unread {
-			r.start(core.Request{})
+			r.start(core.Query{})
 		}
 		for range 40 {
 			r.pool.SetFacts(r.now, "a", "llama", core.Facts{Active: c.active, Open: c.open, Generated: c.generated, At: r.now})
@@ -272,7 +272,7 @@ func TestFullEngineIsCheckedOnlyIfTheModelIsSilent(t *testing.T) {
 			checked = checked || pod == "b"
 			return core.SawTimeout
 		}
-		r.start(core.Request{Streams: true, Pods: []core.PodID{"a"}})
+		r.start(core.Query{Request: core.Request{Streams: true}, Pods: []core.PodID{"a"}})
 		for range 30 {
 			r.pool.SetFacts(r.now, "b", "llama", core.Facts{At: r.now, Active: 2})
 			if isSilent {
@@ -300,7 +300,7 @@ func TestRestartedPodThatHangsIsFencedBeforeItFills(t *testing.T) {
 	took := r.timeToStall(5*time.Minute, func() {
 		var served []*pool.Lease
 		for range 8 {
-			if l := r.start(core.Request{}); l.Pod().ID == "a" {
+			if l := r.start(core.Query{}); l.Pod().ID == "a" {
 				stuck++
 			} else {
 				served = append(served, l)
@@ -332,7 +332,7 @@ func TestLimitAfterAStall(t *testing.T) {
 		}
 		report(1, 40, 24)
 		report(1, 0, 0)
-		stream := r.start(core.Request{Streams: true})
+		stream := r.start(core.Query{Request: core.Request{Streams: true}})
 		r.canariesGet(core.SawTimeout)
 		if r.timeToStall(time.Hour, func() {}) == time.Hour {
 			t.Fatal("the pod did not stall")

@@ -43,7 +43,7 @@ func TestLoad(t *testing.T) {
 	}
 	p.CountArrival("llama")
 	p.CountArrival("no pod has it")
-	if _, refusal := p.Claim(epoch, core.Request{Model: "llama"}); refusal != pool.Full {
+	if _, refusal := p.Claim(epoch, core.Query{Request: core.Request{Model: "llama"}}); refusal != pool.Full {
 		t.Fatalf("a fifth on four slots: %v", refusal)
 	}
 	queued = 1

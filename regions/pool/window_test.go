@@ -30,7 +30,7 @@ func upload(rng *rand.Rand, parallel int, service time.Duration, rounds int) (lo
 		}
 		p.SetChecks(now, "a", "llama", checksFor[core.PodReady])
 		for len(jobs) < 2000 {
-			l, refusal := p.Claim(now, core.Request{Model: "llama", NoText: true})
+			l, refusal := p.Claim(now, core.Query{Request: core.Request{Model: "llama", NoText: true}})
 			if refusal != pool.Claimed {
 				break
 			}

@@ -35,7 +35,7 @@ func TestFrontendsOfOnePoolCountOnce(t *testing.T) {
 	for range 20 {
 		claim(t, p, "llama")
 	}
-	if _, refusal := p.Claim(epoch, core.Request{Model: "llama"}); refusal != pool.Full {
+	if _, refusal := p.Claim(epoch, core.Query{Request: core.Request{Model: "llama"}}); refusal != pool.Full {
 		t.Errorf("a request beyond the workers' slots is %v", refusal)
 	}
 	p.SetChecks(epoch, "a", "llama", checksFor[core.PodGone])
@@ -82,7 +82,7 @@ func TestSharedLoadIsDivided(t *testing.T) {
 	}
 	claim(t, p, "llama")
 	claim(t, p, "llama")
-	if _, refusal := p.Claim(epoch, core.Request{Model: "llama"}); refusal != pool.Full {
+	if _, refusal := p.Claim(epoch, core.Query{Request: core.Request{Model: "llama"}}); refusal != pool.Full {
 		t.Errorf("the eleventh request of the pool is %v", refusal)
 	}
 }

@@ -117,7 +117,7 @@ func (g *mortalRig) send(streams bool, fields ...string) (served, blamed bool) {
 	if !streams {
 		body = strings.Replace(body, `"stream":true`, `"stream":false`, 1)
 	}
-	req := core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: streams}
+	req := core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: streams}}
 	g.proxy.Forward(w, newRequest(g.t, http.MethodPost, chatURL, strings.NewReader(body), fields...), req)
 	served = w.Code == http.StatusOK && (!streams || isWholeChat(w.Body.String()))
 	return served, w.Header().Get("X-Should-Retry") == "false" || strings.Contains(w.Body.String(), "do not send it again")
@@ -208,11 +208,11 @@ type countingSpiller struct {
 	hasOnePod bool
 }
 
-func (countingSpiller) HasTarget(_ time.Time, req core.Request) bool {
+func (countingSpiller) HasTarget(_ time.Time, req core.Query) bool {
 	return !slices.Contains(req.Not, "there")
 }
 
-func (s countingSpiller) WithoutSparePod(*core.Request) []core.RegionID {
+func (s countingSpiller) WithoutSparePod(*core.Query) []core.RegionID {
 	if s.hasOnePod {
 		return []core.RegionID{"there"}
 	}

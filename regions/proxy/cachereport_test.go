@@ -42,7 +42,7 @@ func TestCachedTokensReachThePool(t *testing.T) {
 				g.waitForRelease()
 			}
 			const reports = 5 // the mean includes four assumed hits
-			got := p.CachedPrefix(time.Now(), core.Request{Model: llama}).Evicted * reports / float64(prefix.Bytes(1))
+			got := p.CachedPrefix(time.Now(), core.Query{Request: core.Request{Model: llama}}).Evicted * reports / float64(prefix.Bytes(1))
 			if math.Abs(got-c.missed) > 0.02 {
 				t.Errorf("the pool takes %.2f of the prompt for evicted, want %.2f", got, c.missed)
 			}

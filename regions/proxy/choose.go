@@ -88,9 +88,9 @@ func (x *exchange) leaveQueue(arrived time.Time, err error) (place.Place, error)
 
 // queued returns the request as the queue sees it. Its copies of the request stay out of the frame of choose, which is
 // on the deepest path of a request: a little more there doubles the stack of every stream.
-func (x *exchange) queued(now time.Time) core.Request {
+func (x *exchange) queued(now time.Time) admit.Entry {
 	x.search.BusyWait = x.busyWait()
-	queued := x.search.Queued(now, x.proxy.queueLimits.Load().WaitLimit(x.req))
+	queued := x.search.Queued(now, x.proxy.queueLimits.Load().WaitLimit(x.req.Request))
 	queued.Memory = x.memory()
 	queued.Quota = x.quota()
 	queued.Timeout = x.clientTimeout()
@@ -148,7 +148,7 @@ func (x *exchange) found() (place.Place, error) {
 		to.Done(x.proxy.opts.Now(), core.Outcome{End: core.EndClientGone})
 		return place.Place{}, errClientGone
 	case refusal == pool.NoPort:
-		return to, noPortError(&x.req)
+		return to, noPortError(&x.req.Request)
 	case refusal == pool.UnknownModel && x.proxy.opts.Loading(): // SDKs do not retry a 404
 		return to, refusedError(pool.NoPod, x.req.Model)
 	case to.None():
@@ -177,7 +177,7 @@ func (x *exchange) markKnown() {
 		return
 	}
 	x.known = true
-	x.policy.Tries.Begin(x.begun, &x.req)
+	x.policy.Tries.Begin(x.begun, &x.req.Request)
 	if x.isSpilledIn() {
 		x.proxy.metrics.spilled.WithLabelValues(string(x.req.Model), "in").Inc()
 	}

@@ -20,11 +20,11 @@ import (
 // fullPeers is a spiller without room, which shows each request to a function.
 type fullPeers struct {
 	place.NoTargets
-	see func(core.Request)
+	see func(core.Query)
 }
 
-func (fullPeers) HasTarget(time.Time, core.Request) bool { return true }
-func (p fullPeers) Spill(_ time.Time, req core.Request, _ bool) (place.SpillLease, bool) {
+func (fullPeers) HasTarget(time.Time, core.Query) bool { return true }
+func (p fullPeers) Spill(_ time.Time, req core.Query, _ bool) (place.SpillLease, bool) {
 	p.see(req)
 	return nil, false
 }
@@ -32,7 +32,7 @@ func (p fullPeers) Spill(_ time.Time, req core.Request, _ bool) (place.SpillLeas
 // fill takes all slots of a pod.
 func (g *virtualRig) fill(pod core.PodID) (leases []*pool.Lease) {
 	for {
-		lease, _ := g.pool.Claim(time.Now(), core.Request{Model: llama, Frontend: core.OpenAI, Pods: []core.PodID{pod}})
+		lease, _ := g.pool.Claim(time.Now(), core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI}, Pods: []core.PodID{pod}})
 		if lease == nil {
 			return leases
 		}
@@ -44,7 +44,7 @@ func TestCopyKeepsItsGeography(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		var bound, unbound atomic.Int32
 		g := newTunedSilentRig(t, []silence{{midStream, 10 * time.Second, false}}, func(o *proxy.Options) {
-			o.Spill = fullPeers{see: func(req core.Request) {
+			o.Spill = fullPeers{see: func(req core.Query) {
 				if req.Residency == "eu" && slices.Contains(req.Only, "paris") {
 					bound.Add(1)
 				} else {
@@ -52,7 +52,7 @@ func TestCopyKeepsItsGeography(t *testing.T) {
 				}
 			}}
 		})
-		g.change = func(req *core.Request) { req.Residency, req.Only = "eu", []core.RegionID{"here", "paris"} }
+		g.change = func(req *core.Query) { req.Residency, req.Only = "eu", []core.RegionID{"here", "paris"} }
 		g.run(streamChat)
 		if bound.Load() == 0 || unbound.Load() > 0 {
 			t.Errorf("asked for a region %d times with the restrictions, and %d times without", bound.Load(), unbound.Load())
@@ -109,7 +109,7 @@ func TestCopyQueuesInThePlaceOfItsArrival(t *testing.T) {
 	} {
 		virtualtime.Test(t, func(t *testing.T) {
 			g := newTunedSilentRig(t, []silence{{0, forever, false}, {0, s, false}}, func(o *proxy.Options) { o.Admit.Poll = time.Hour })
-			g.change = func(req *core.Request) { req.From = c.from }
+			g.change = func(req *core.Query) { req.From = c.from }
 			time.AfterFunc(9*s/10, func() { g.pauseProbes("a") })
 			var rival sync.WaitGroup
 			rival.Go(func() {
@@ -119,7 +119,7 @@ func TestCopyQueuesInThePlaceOfItsArrival(t *testing.T) {
 					lease.Progress().Mark()
 					lease.Done(time.Now(), core.Outcome{End: core.EndClientGone})
 				})
-				g.postAs(core.Request{Class: c.rival, Pods: []core.PodID{"b"}}, streamChat)
+				g.postAs(core.Query{Request: core.Request{Class: c.rival}, Pods: []core.PodID{"b"}}, streamChat)
 			})
 			if text, took, _ := g.run(streamChat); !isWholeChat(text) || took < c.want || took >= c.want+s {
 				t.Errorf("%s: after %s, want %s, got %s", name, took, c.want, text)

@@ -62,8 +62,8 @@ func (w *pausingWriter) Write(p []byte) (int, error) {
 // silentRig has pods that follow scripts, and runs an agent's periodic work. The first request goes to pod a.
 type silentRig struct {
 	*virtualRig
-	counter func() int64        // the progress counter of pod a; nil if it has none
-	change  func(*core.Request) // of the request that run sends; may be nil
+	counter func() int64      // the progress counter of pod a; nil if it has none
+	change  func(*core.Query) // of the request that run sends; may be nil
 
 	mu     sync.Mutex
 	starts string // the pods that have got the request, in order
@@ -113,7 +113,7 @@ func (g *silentRig) run(body string) (string, time.Duration, *meter.Account) {
 	defer close(done)
 	w, began, account := httptest.NewRecorder(), time.Now(), &meter.Account{Arrived: time.Now()}
 	r := newRequest(g.t, http.MethodPost, chatURL, strings.NewReader(body))
-	req := core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: true}
+	req := core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: true}}
 	if g.change != nil {
 		g.change(&req)
 	}
@@ -231,7 +231,7 @@ func TestPromptThatStopsOtherStreamsIsNotCopiedAtOnce(t *testing.T) {
 	for sentAfter, want := range map[time.Duration]time.Duration{time.Second / 2: 30 * time.Second, 2 * time.Second: 3 * time.Second} {
 		virtualtime.Test(t, func(t *testing.T) {
 			g := newSilentRig(t, silence{1, forever, false}, silence{})
-			stream, _ := g.pool.Claim(time.Now(), core.Request{Model: llama, Frontend: core.OpenAI, Streams: true})
+			stream, _ := g.pool.Claim(time.Now(), core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, Streams: true}})
 			stream.RecordFirstToken(time.Now(), time.Millisecond, 10)
 			g.pool.Canaries(time.Now().Add(pool.TickEvery))
 			<-time.After(sentAfter)
@@ -249,7 +249,7 @@ func TestCopyUsesOnlyAFreeSlot(t *testing.T) {
 		time.AfterFunc(time.Second, func() {
 			var leases []*pool.Lease
 			for range 8 {
-				lease, _ := g.pool.Claim(time.Now(), core.Request{Model: llama, Frontend: core.OpenAI, Tried: []core.PodID{"a"}})
+				lease, _ := g.pool.Claim(time.Now(), core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI}, Tried: []core.PodID{"a"}})
 				leases = append(leases, lease)
 			}
 			for range 59 {
@@ -277,8 +277,8 @@ func TestRequestThatIsLostWithItsCopyGetsNoThirdPod(t *testing.T) {
 func TestConversationFollowsItsCopy(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		g := newSilentRig(t, silence{0, forever, false}, silence{})
-		next := core.Request{Model: llama, Frontend: core.OpenAI, Prefix: []uint64{1 << 40}, Pods: []core.PodID{"b"}}
-		g.change = func(r *core.Request) { r.Prefix = next.Prefix }
+		next := core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, Prefix: []uint64{1 << 40}}, Pods: []core.PodID{"b"}}
+		g.change = func(r *core.Query) { r.Prefix = next.Prefix }
 		g.failProbes("a")
 		g.run(streamChat)
 		if g.pool.CachedPrefix(time.Now(), next).Cached == 0 {

@@ -148,12 +148,12 @@ func (c *trial) Lost(_ context.Context, id core.RegionID) bool {
 	return c.isDead(regionHost + string(id) + ":1")
 }
 
-func (c *trial) HasTarget(now time.Time, req core.Request) bool {
+func (c *trial) HasTarget(now time.Time, req core.Query) bool {
 	_, ok := c.Spill(now, req, true)
 	return ok
 }
 
-func (c *trial) Spill(now time.Time, req core.Request, _ bool) (place.SpillLease, bool) {
+func (c *trial) Spill(now time.Time, req core.Query, _ bool) (place.SpillLease, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, id := range c.Regions() {
@@ -164,12 +164,12 @@ func (c *trial) Spill(now time.Time, req core.Request, _ bool) (place.SpillLease
 	return nil, false
 }
 
-func (c *trial) Forward(now time.Time, req core.Request) (*place.QueueLease, bool) {
+func (c *trial) Forward(now time.Time, req core.Query) (*place.QueueLease, bool) {
 	lease, ok := c.Spill(now, req, true)
 	return &place.QueueLease{SpillLease: lease}, ok
 }
 
-func (c *trial) Lease(ctx context.Context, req core.Request, _ bool) (place.SpillLease, error) {
+func (c *trial) Lease(ctx context.Context, req core.Query, _ bool) (place.SpillLease, error) {
 	if id, _ := place.ChooseRegion(c.Regions(), func(id core.RegionID) bool { return c.Lost(ctx, id) }, &req); id != "" {
 		return trialLease{c, id}, nil
 	}
@@ -240,7 +240,7 @@ func (c *trial) run(t *testing.T, kind string) string {
 		g.proxy.SpendBudgets(llama)
 	}
 	w, r := httptest.NewRecorder(), newRequest(t, http.MethodPost, chatURL, strings.NewReader(streamChat))
-	req := core.Request{Model: llama, Frontend: core.OpenAI, Replayable: !c.unique, Streams: true}
+	req := core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, Replayable: !c.unique, Streams: true}}
 	if kind == "region" {
 		g.proxy.Relay(w, r, req, c)
 	} else {

@@ -32,7 +32,7 @@ func TestEndMarkerIsSentWithTheLastChunk(t *testing.T) {
 			for range 10 { // on a starved machine, the limit on the wait can pass
 				w := &flushRecorder{ResponseRecorder: httptest.NewRecorder()}
 				r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, path, strings.NewReader(`{"stream":true}`))
-				g.proxy.Forward(w, r, core.Request{Model: llama, Frontend: core.OpenAI, Streams: true})
+				g.proxy.Forward(w, r, core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, Streams: true}})
 				if unflushed = strings.TrimPrefix(w.Body.String(), w.flushed); unflushed == doneEvent {
 					return
 				}
@@ -46,7 +46,7 @@ func TestEndMarkerIsSentWhileThePodStaysOpen(t *testing.T) {
 	t.Parallel()
 	gate := make(chan struct{})
 	g := newVLLMRig(t, nil, gated(firstChunk+closingChunk+doneEvent, gate, writes("")))
-	lines := bufio.NewScanner(g.openAs(t, chatURL, core.Request{Frontend: core.OpenAI}))
+	lines := bufio.NewScanner(g.openAs(t, chatURL, core.Query{Request: core.Request{Frontend: core.OpenAI}}))
 	for lines.Text() != strings.TrimSpace(doneEvent) {
 		if !lines.Scan() {
 			t.Fatalf("the stream ended without its marker: %v", lines.Err())

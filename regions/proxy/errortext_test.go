@@ -48,7 +48,7 @@ func TestRecordHasTheStartOfTheEnginesError(t *testing.T) {
 				addr = startH2(t, pod)
 			}
 			g := newRig(t, nil, addr)
-			req := core.Request{Model: llama, Frontend: core.OpenAI, Streams: c.kind == events}
+			req := core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, Streams: c.kind == events}}
 			path, body := "/v1/completions", `{"prompt":"a","stream":true}`
 			if isCall {
 				req.Frontend, path, body = core.GRPC, "/inference.GRPCInferenceService/ModelInfer", "\x00\x00\x00\x00\x00"

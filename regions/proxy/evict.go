@@ -203,11 +203,14 @@ func (a *attempt) mobility() evict.Mobility {
 }
 
 // elsewhere describes the request that would replace the attempt. resumes means that it needs the same weights.
-func (a *attempt) elsewhere(resumes bool) core.Request {
+func (a *attempt) elsewhere(resumes bool) core.Query {
 	req := &a.x.req
-	next := core.Request{
-		Model: req.Model, Frontend: req.Frontend, Version: req.Version, Adapter: req.Adapter, Pods: a.terms.allowed,
-		From: req.From, Only: req.Only, Residency: req.Residency,
+	next := core.Query{
+		Request: core.Request{
+			Model: req.Model, Frontend: req.Frontend, Version: req.Version, Adapter: req.Adapter,
+			From: req.From, Only: req.Only, Residency: req.Residency,
+		},
+		Pods: a.terms.allowed,
 	}
 	if a.kind == retry.Peer {
 		next.Not = []core.RegionID{a.region}

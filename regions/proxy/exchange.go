@@ -29,7 +29,7 @@ type exchange struct {
 	ctx    context.Context //nolint:containedctx // in's context, with the total timeout
 	path   string          // path of the outbound request
 	w      *client.Writer
-	req    core.Request
+	req    core.Query
 	route  Route
 
 	refusedRank *pool.Lease // of an attempt whose pod may have refused its rank; see rank.go
@@ -79,7 +79,7 @@ type exchange struct {
 	failure   errorResponse // the error that the proxy sent instead of a response, if any
 }
 
-func newExchange(p *Proxy, limits Limits, w *client.Writer, in *http.Request, req core.Request) *exchange {
+func newExchange(p *Proxy, limits Limits, w *client.Writer, in *http.Request, req core.Query) *exchange {
 	x := &exchange{proxy: p, limits: limits, in: in, ctx: in.Context(), path: in.URL.Path, w: w, req: req, route: p.RouteOf(req.Model), begun: p.opts.Now()}
 	x.beat.x = x
 	x.account = meter.FromContext(in.Context())
@@ -88,7 +88,7 @@ func newExchange(p *Proxy, limits Limits, w *client.Writer, in *http.Request, re
 	if x.account.Received == 0 { // a request may be forwarded again for its fallback model
 		x.account.Received = x.begun.Sub(x.account.Arrived)
 	}
-	x.search = place.Search{Places: &p.places, Request: &x.req, Rest: limits.Rest}
+	x.search = place.Search{Places: &p.places, Query: &x.req, Rest: limits.Rest}
 	x.policy.Search = &x.search
 	x.policy.Futility = &p.futility
 	x.policy.Tries = retry.Tries{Budgets: &p.budgets, Model: req.Model, Replays: limits.Replays, Misses: limits.Misses}

@@ -32,7 +32,7 @@ func (s announcedSpiller) HealthOf(core.RegionID, core.ModelName) evict.Health {
 	return evict.Working
 }
 
-func (s announcedSpiller) HasTarget(time.Time, core.Request) bool { return len(s.urls) > 0 }
+func (s announcedSpiller) HasTarget(time.Time, core.Query) bool { return len(s.urls) > 0 }
 
 // twoRegions starts a region that spills over to a second one.
 func twoRegions(t *testing.T, here, there []http.HandlerFunc) (near, far *rig) {
@@ -115,7 +115,7 @@ func failModel(t *testing.T, p *pool.Pool) {
 	t.Helper()
 	for i := range 10 {
 		now := time.Now().Add(time.Duration(i) * time.Millisecond)
-		lease, _ := p.Claim(now, core.Request{Model: llama})
+		lease, _ := p.Claim(now, core.Query{Request: core.Request{Model: llama}})
 		lease.Done(now, core.Outcome{End: core.EndFailed})
 		lease.RecordResult(now, &core.Request{Key: fmt.Sprint(i)}, pool.FailedHere)
 	}

@@ -20,7 +20,7 @@ type Fleet interface {
 	Regions() []core.RegionID
 	// Lease claims the best region that req allows. If wait is set, it may wait for one to become reachable. The text
 	// of its error is for the client.
-	Lease(ctx context.Context, req core.Request, wait bool) (place.SpillLease, error)
+	Lease(ctx context.Context, req core.Query, wait bool) (place.SpillLease, error)
 	// Lost checks a region, and reports whether it is down.
 	Lost(ctx context.Context, region core.RegionID) bool
 	// HostedTransport returns nil unless the fleet is a hosted provider. That sends requests itself, and is asked for token

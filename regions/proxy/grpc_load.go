@@ -23,7 +23,7 @@ const requeueAfter = time.Second
 // attempt's. While a stream can still move, answer.Calls holds the slots of all its requests through that lease instead.
 type streamLoad struct {
 	a       *attempt
-	request core.Request // for claiming a slot on the attempt's pod
+	request core.Query // for claiming a slot on the attempt's pod
 
 	mu       sync.Mutex
 	tally    *tally.Tally
@@ -34,9 +34,12 @@ type streamLoad struct {
 // newStreamLoad returns the load of a gRPC stream to a pod.
 func newStreamLoad(a *attempt) *streamLoad {
 	first := &a.x.req
-	return &streamLoad{a: a, leases: map[*pool.Lease]int{a.place.Pod: 0}, reported: 1, request: core.Request{
-		Model: first.Model, Frontend: first.Frontend, Pods: []core.PodID{a.place.PodID()},
-		Key: first.Key, User: first.User, Client: first.Client, Class: first.Class,
+	return &streamLoad{a: a, leases: map[*pool.Lease]int{a.place.Pod: 0}, reported: 1, request: core.Query{
+		Request: core.Request{
+			Model: first.Model, Frontend: first.Frontend,
+			Key: first.Key, User: first.User, Client: first.Client, Class: first.Class,
+		},
+		Pods: []core.PodID{a.place.PodID()},
 	}}
 }
 
@@ -130,7 +133,7 @@ func (l *streamLoad) joinFirst() bool {
 // of rotation. The request is then sent anyway, because a refusal would end the whole stream.
 func (l *streamLoad) awaitSlot(ctx context.Context) (lease *pool.Lease) {
 	p := l.a.x.proxy
-	ctx, cancel := context.WithTimeout(ctx, p.queueLimits.Load().WaitLimit(l.request))
+	ctx, cancel := context.WithTimeout(ctx, p.queueLimits.Load().WaitLimit(l.request.Request))
 	defer cancel()
 	l.a.x.addToFairShare()
 	defer l.a.x.removeFromFairShare() // reportLocked counts the lease
@@ -142,7 +145,7 @@ func (l *streamLoad) awaitSlot(ctx context.Context) (lease *pool.Lease) {
 		}
 		return admit.Done
 	}
-	for p.admission.Enter(ctx, l.request, p.opts.Now(), try) != nil {
+	for p.admission.Enter(ctx, admit.NewEntry(&l.request), p.opts.Now(), try) != nil {
 		if !wakeup.Sleep(ctx, requeueAfter) {
 			break
 		}
@@ -210,7 +213,7 @@ func (l *streamLoad) reportLocked(n int) {
 	x.changeFairShare(change)
 	x.series().inFlight.Add(float64(change))
 	if x.isSpilledIn() {
-		x.proxy.spilledIn.Count(x.proxy.opts.Now(), &x.req, change)
+		x.proxy.spilledIn.Count(x.proxy.opts.Now(), &x.req.Request, change)
 	}
 }
 

@@ -15,14 +15,14 @@ type streamPrompts struct {
 
 // placedRequest is a copy of the request for which a stream's pod was chosen.
 type placedRequest struct {
-	request core.Request
+	request core.Query
 	pod     core.PodID
 }
 
 // Leads makes the prompt of a message choose the next pod.
 func (p *streamPrompts) Leads(message []byte) {
 	if setPrompt := p.x.account.SetPrompt; setPrompt != nil {
-		setPrompt(&p.x.req, message)
+		setPrompt(&p.x.req.Request, message)
 	}
 }
 
@@ -34,6 +34,6 @@ func (p *streamPrompts) Joins(message []byte) {
 		return
 	}
 	request := placed.request
-	account.SetPrompt(&request, message)
-	p.x.proxy.opts.Prefixes.Add(p.x.proxy.opts.Now(), string(placed.pod), &request)
+	account.SetPrompt(&request.Request, message)
+	p.x.proxy.opts.Prefixes.Add(p.x.proxy.opts.Now(), string(placed.pod), &request.Request)
 }

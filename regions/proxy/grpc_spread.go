@@ -56,7 +56,7 @@ type spreadingPool struct {
 }
 
 // Claim implements place.Pool.
-func (p spreadingPool) Claim(now time.Time, req core.Request) (*pool.Lease, pool.Refusal) {
+func (p spreadingPool) Claim(now time.Time, req core.Query) (*pool.Lease, pool.Refusal) {
 	if crowded := p.open.crowded(p.Eligible(req), req.Model); len(crowded) > 0 {
 		elsewhere := req
 		elsewhere.Tried = slices.Concat(req.Tried, crowded)

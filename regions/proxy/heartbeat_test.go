@@ -71,7 +71,7 @@ func readAcrossSilence(t *testing.T, body io.Reader, last string, gate chan stru
 }
 
 // openAs sends a streaming request that the gateway has described as req.
-func (g *rig) openAs(t *testing.T, path string, req core.Request) io.Reader {
+func (g *rig) openAs(t *testing.T, path string, req core.Query) io.Reader {
 	t.Helper()
 	req.Model, req.Streams = llama, true
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { g.proxy.Forward(w, r, req) }))
@@ -119,7 +119,7 @@ func TestKeepAlivesChangeNoEvent(t *testing.T) {
 				t.Parallel()
 				gate := make(chan struct{})
 				g := newVLLMRig(t, func(o *proxy.Options) { o.Limits.KeepAlive = c.own }, gated(c.start, gate, writes(c.rest)))
-				text := readAcrossSilence(t, g.openAs(t, path, core.Request{Frontend: api.frontend}), c.last, gate)
+				text := readAcrossSilence(t, g.openAs(t, path, core.Query{Request: core.Request{Frontend: api.frontend}}), c.last, gate)
 				for _, got := range [][]string{readByLine(text), readByBlankLine(text)} {
 					// Triton's stream has no last event, so a keep-alive may precede its end.
 					if got[len(got)-1] == ` {"text_output":""}` {
@@ -142,7 +142,7 @@ func TestKeepAliveBeforeTheEndIsCompleted(t *testing.T) {
 	t.Parallel()
 	gate := make(chan struct{})
 	g := newVLLMRig(t, func(o *proxy.Options) { o.Limits.KeepAlive = time.Millisecond }, gated(`data: {"text_output":"你好"}`+"\n\n", gate, writes("")))
-	text := readAcrossSilence(t, g.openAs(t, "/v2/models/llama/generate_stream", core.Request{Frontend: core.HTTP}), "你好", gate)
+	text := readAcrossSilence(t, g.openAs(t, "/v2/models/llama/generate_stream", core.Query{Request: core.Request{Frontend: core.HTTP}}), "你好", gate)
 	if !slices.Equal(readByLine(text), []string{` {"text_output":"你好"}`, ` {"text_output":""}`}) {
 		t.Errorf("got %q", text)
 	}
@@ -160,7 +160,7 @@ func TestKeepAlivesThatAreComments(t *testing.T) {
 	} {
 		gate := make(chan struct{})
 		g := newVLLMRig(t, func(o *proxy.Options) { o.Limits.KeepAlive = c.own }, gated(c.start, gate, writes(firstChunk+closingChunk+doneEvent)))
-		text := readAcrossSilence(t, g.openAs(t, chatURL, core.Request{Frontend: core.OpenAI, From: c.from}), "", gate)
+		text := readAcrossSilence(t, g.openAs(t, chatURL, core.Query{Request: core.Request{Frontend: core.OpenAI, From: c.from}}), "", gate)
 		if !strings.HasPrefix(text, c.want) || strings.ReplaceAll(text, c.want, "") != firstChunk+closingChunk+doneEvent {
 			t.Errorf("%s: got %q", name, text)
 		}

@@ -34,7 +34,7 @@ const (
 // serveStreams returns the URL of a server on which the rig's proxy takes every request for a stream.
 func (g *rig) serveStreams() string {
 	server := &http.Server{Protocols: new(http.Protocols), Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		req := core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: true, From: core.RegionID(r.Header.Get(proxy.SpillHeader))}
+		req := core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: true, From: core.RegionID(r.Header.Get(proxy.SpillHeader))}}
 		if strings.HasPrefix(r.URL.Path, "/v2/") {
 			req.Frontend = core.HTTP
 		}

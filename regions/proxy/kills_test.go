@@ -20,7 +20,7 @@ import (
 const killsHeader = "Rhumb-Pods-Lost"
 
 // postAs returns the response to a streamed chat that has the given attributes.
-func (g *virtualRig) postAs(req core.Request, body string, fields ...string) *httptest.ResponseRecorder {
+func (g *virtualRig) postAs(req core.Query, body string, fields ...string) *httptest.ResponseRecorder {
 	w := httptest.NewRecorder()
 	req.Model, req.Frontend, req.Streams = llama, core.OpenAI, true
 	g.proxy.Forward(w, newRequest(g.t, http.MethodPost, chatURL, strings.NewReader(body), fields...), req)
@@ -57,11 +57,11 @@ func TestClientsRetriesKillTwoPodsInAll(t *testing.T) {
 	} {
 		virtualtime.Test(t, func(t *testing.T) {
 			g, killed := crashingRig(t, dropConnection)
-			if w := g.postAs(core.Request{Key: "one"}, streamChat); w.Header().Get("X-Should-Retry") != "" {
+			if w := g.postAs(core.Query{Request: core.Request{Key: "one"}}, streamChat); w.Header().Get("X-Should-Retry") != "" {
 				t.Errorf("one death stops the client: %v", w.Header())
 			}
 			<-time.After(c.after)
-			w := g.postAs(core.Request{Key: c.key}, c.body)
+			w := g.postAs(core.Query{Request: core.Request{Key: c.key}}, c.body)
 			if stopped := w.Header().Get("X-Should-Retry") == "false"; stopped != c.stopped || killed.Load() != 2 {
 				t.Errorf("%s: killed %d pods, and got %d %v", name, killed.Load(), w.Code, w.Header())
 			}
@@ -113,11 +113,11 @@ func crashingRegions(t *testing.T, death http.HandlerFunc) (relay func() *httpte
 			http.Error(w, "only HTTP/1.1", http.StatusHTTPVersionNotSupported)
 			return
 		}
-		g.(*virtualRig).proxy.Forward(w, r, core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: true})
+		g.(*virtualRig).proxy.Forward(w, r, core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: true}})
 	})
 	relay = func() *httptest.ResponseRecorder {
 		w := httptest.NewRecorder()
-		req := core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: true}
+		req := core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: true}}
 		client.proxy.Relay(w, newRequest(t, http.MethodPost, chatURL, strings.NewReader(streamChat)), req, fleet)
 		return w
 	}
@@ -168,7 +168,7 @@ func TestCountOfZeroComesWithAReason(t *testing.T) {
 		"the pod's own error": {func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) }, ""},
 	} {
 		virtualtime.Test(t, func(t *testing.T) {
-			h := newVirtualRig(t, 1, c.pod).postAs(core.Request{From: "there"}, streamChat).Header()
+			h := newVirtualRig(t, 1, c.pod).postAs(core.Query{Request: core.Request{From: "there"}}, streamChat).Header()
 			if hasReason := h.Get(proxy.ReasonHeader) != ""; h.Get(killsHeader) != c.count || hasReason != (c.count != "") {
 				t.Errorf("%s: got %v", name, h)
 			}

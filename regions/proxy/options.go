@@ -30,10 +30,10 @@ type Options struct {
 	Spill place.Spiller
 	// Vouch returns the signed token with which a spillover request authenticates itself to the
 	// region that it is sent to. The default returns the region's name, which no gateway accepts.
-	Vouch func(to core.RegionID, req core.Request) string
+	Vouch func(to core.RegionID, req core.Query) string
 	// BlockedHolders returns the other regions that could serve a request, if the links to all of them are blocked, and
 	// whether this region could serve it if it had a pod. It may be nil.
-	BlockedHolders func(time.Time, core.Request) (blocked []core.RegionID, isHeldHere bool)
+	BlockedHolders func(time.Time, core.Query) (blocked []core.RegionID, isHeldHere bool)
 	// Admit configures the queue.
 	Admit admit.Options
 	// Observe receives passive health observations. It runs on the request path and must not
@@ -223,7 +223,7 @@ func (o Options) withDefaults() Options {
 		o.Prepare = func(*http.Request) {}
 	}
 	if o.Vouch == nil {
-		o.Vouch = func(core.RegionID, core.Request) string { return string(o.Region) }
+		o.Vouch = func(core.RegionID, core.Query) string { return string(o.Region) }
 	}
 	if o.Dial == nil {
 		o.Dial = link.Dialer().DialContext

@@ -90,7 +90,7 @@ func (a *attempt) classifyFailure(err error) (core.End, error) {
 		a.cause = retry.NotBegun
 		return core.EndNotStarted, a.lost(err)
 	case errors.Is(err, errNoPortAnywhere):
-		return core.EndFailed, noPortError(&a.x.req) // EndNotStarted would mark the region as full
+		return core.EndFailed, noPortError(&a.x.req.Request) // EndNotStarted would mark the region as full
 	case errors.Is(err, errUnfit):
 		a.cause = retry.Unfit
 		return core.EndNotStarted, a.lost(err)

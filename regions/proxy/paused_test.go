@@ -82,7 +82,7 @@ func (g *virtualRig) admit(pod core.PodID) {
 // stream returns the response to a streamed chat, and how long it took.
 func (g *virtualRig) stream(body string, fields ...string) (*httptest.ResponseRecorder, time.Duration) {
 	w, began := httptest.NewRecorder(), time.Now()
-	req := core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: true}
+	req := core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: true}}
 	g.proxy.Forward(w, newRequest(g.t, http.MethodPost, chatURL, strings.NewReader(body), fields...), req)
 	return w, time.Since(began)
 }
@@ -215,7 +215,7 @@ func TestRequestsOnAPausedPod(t *testing.T) {
 // fullPeer is a region that has the model, and no room.
 type fullPeer struct{ *fakeSpiller }
 
-func (fullPeer) HasTarget(time.Time, core.Request) bool { return true }
+func (fullPeer) HasTarget(time.Time, core.Query) bool { return true }
 
 func TestLoneRequestLeavesAPausedPodIfAnotherRegionWouldRemain(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {

@@ -115,7 +115,7 @@ func newForwardingRig(t *testing.T, peer *recordingRig) *recordingRig {
 			return
 		}
 		r.TLS = &tls.ConnectionState{PeerCertificates: []*x509.Certificate{{}}}
-		peer.proxy.Forward(w, r, core.Request{Model: llama, Frontend: core.OpenAI, From: "here"})
+		peer.proxy.Forward(w, r, core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, From: "here"}})
 	})
 	to := queueingPeer{&fakeSpiller{urls: []string{"http://" + addr}}}
 	return newRecordingRig(t, engine.Generic, func(o *proxy.Options) { o.Spill = to })
@@ -123,7 +123,7 @@ func newForwardingRig(t *testing.T, peer *recordingRig) *recordingRig {
 
 type queueingPeer struct{ *fakeSpiller }
 
-func (p queueingPeer) Forward(now time.Time, req core.Request) (*place.QueueLease, bool) {
+func (p queueingPeer) Forward(now time.Time, req core.Query) (*place.QueueLease, bool) {
 	lease, ok := p.Spill(now, req, true)
 	return &place.QueueLease{SpillLease: lease, MayWait: true}, ok
 }

@@ -105,7 +105,7 @@ func (x *exchange) judgeAttempts() {
 		}
 		if result, counts := resultOnPod(try, tries); counts {
 			x.proxy.podErrors.Add(poderrors.Attempt{
-				Seat: core.Seat{Pod: core.PodID(try.To), Model: x.req.Model}, By: sender.Of(&x.req),
+				Seat: core.Seat{Pod: core.PodID(try.To), Model: x.req.Model}, By: sender.Of(&x.req.Request),
 				Ended: x.account.Arrived.Add(try.Start + try.Took), Result: result,
 			})
 		}

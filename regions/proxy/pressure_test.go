@@ -32,7 +32,7 @@ func TestWhichAttemptsCountAgainstAPod(t *testing.T) {
 		for range seconds {
 			now = now.Add(time.Second)
 			for _, key := range c.keys {
-				x := &exchange{proxy: p, req: core.Request{Key: string(key)}, account: &meter.Account{Arrived: now}}
+				x := &exchange{proxy: p, req: core.Query{Request: core.Request{Key: string(key)}}, account: &meter.Account{Arrived: now}}
 				x.account.Attempts = append(x.account.Attempts, c.tries...)
 				x.judgeAttempts()
 				x.judgeAttempts() // as for a fallback model

@@ -192,13 +192,13 @@ func (p *Proxy) CloseIdleTo(pod core.Pod) {
 // A failure before the first response byte produces an error in the client's format. A later
 // one is reported in-band where the format allows. Except in a gRPC status, it then panics with [http.ErrAbortHandler],
 // so that a truncated response never looks complete. Enclosing handlers must propagate that panic.
-func (p *Proxy) Forward(w http.ResponseWriter, r *http.Request, req core.Request) {
+func (p *Proxy) Forward(w http.ResponseWriter, r *http.Request, req core.Query) {
 	p.Relay(w, r, req, nil)
 }
 
 // Relay is like [Proxy.Forward], but acts as the client: it sends r to a region of fleet with the client's own
 // credential and headers, and retries and resumes it in other regions. It uses the proxy's pods and queue only if fleet is nil.
-func (p *Proxy) Relay(w http.ResponseWriter, r *http.Request, req core.Request, fleet Fleet) {
+func (p *Proxy) Relay(w http.ResponseWriter, r *http.Request, req core.Query, fleet Fleet) {
 	limits := *p.limits.Load()
 	cw := client.NewWriter(w, limits.ClientStall)
 	// Clear the caller's deadlines, which are meant for short responses.

@@ -44,10 +44,10 @@ func (x *exchange) queueForQuota(now time.Time, quota core.Quota) error {
 	x.removeFromFairShare() // the wait does not count against its key's share of the slots
 	defer x.addToFairShare()
 	x.awaitRecall(func() bool { return true })
-	req := x.req
-	req.Memory = x.memory()
-	wait, alsoForSlot := x.proxy.quotaTimeout(req, quota)
-	isReserved := x.proxy.awaitQuota(x.ctx, req, x.begun, wait-time.Duration(x.account.Queue-x.queuedBefore), quota, x.isWithdrawn)
+	entry := admit.NewEntry(&x.req)
+	entry.Memory = x.memory()
+	wait, alsoForSlot := x.proxy.quotaTimeout(x.req.Request, quota)
+	isReserved := x.proxy.awaitQuota(x.ctx, entry, x.begun, wait-time.Duration(x.account.Queue-x.queuedBefore), quota, x.isWithdrawn)
 	waited := x.proxy.opts.Now().Sub(now)
 	x.account.Queue += usage.Duration(waited)
 	x.quotaWait += waited
@@ -81,13 +81,13 @@ func (p *Proxy) quotaTimeout(req core.Request, quota core.Quota) (wait time.Dura
 // reservation. It reports false if the request must be refused.
 func (p *Proxy) AwaitQuota(ctx context.Context, req core.Request, quota core.Quota) bool {
 	wait, _ := p.quotaTimeout(req, quota)
-	return p.awaitQuota(ctx, req, p.opts.Now(), wait, quota, func(time.Time) bool { return false })
+	return p.awaitQuota(ctx, admit.Entry{Request: req}, p.opts.Now(), wait, quota, func(time.Time) bool { return false })
 }
 
-func (p *Proxy) awaitQuota(ctx context.Context, req core.Request, since time.Time, wait time.Duration, quota core.Quota, givesUp func(time.Time) bool) bool {
-	req.Awaits, req.MaxWait = core.ForLimit, max(wait, time.Nanosecond)
+func (p *Proxy) awaitQuota(ctx context.Context, entry admit.Entry, since time.Time, wait time.Duration, quota core.Quota, givesUp func(time.Time) bool) bool {
+	entry.Awaits, entry.MaxWait = core.ForLimit, max(wait, time.Nanosecond)
 	result := core.LimitBusy
-	err := p.admission.Enter(ctx, req, since, func(now time.Time, _ admit.Line) admit.Verdict {
+	err := p.admission.Enter(ctx, entry, since, func(now time.Time, _ admit.Line) admit.Verdict {
 		if givesUp(now) {
 			return admit.Done
 		}

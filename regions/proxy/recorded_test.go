@@ -105,7 +105,7 @@ func newVLLMRig(t *testing.T, tune func(*proxy.Options), pods ...http.HandlerFun
 func (g *rig) open(path, body string) *http.Response {
 	g.tb.Helper()
 	server := newUnstartedServer(g.tb, func(w http.ResponseWriter, r *http.Request) {
-		g.proxy.Forward(w, r, core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: strings.Contains(body, `"stream":true`)})
+		g.proxy.Forward(w, r, core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: strings.Contains(body, `"stream":true`)}})
 	})
 	server.Start()
 	g.tb.Cleanup(server.Close)
@@ -219,7 +219,7 @@ func TestFullPodQueuesItsRequestAndStaysIn(t *testing.T) {
 				served = stopped.serve
 			}
 			g := newVLLMRig(t, nil, firstThen(refusals, c.refusal.serve, served))
-			running, _ := g.pool.Claim(time.Now(), core.Request{Model: llama})
+			running, _ := g.pool.Claim(time.Now(), core.Query{Request: core.Request{Model: llama}})
 			var client sync.WaitGroup
 			client.Go(func() {
 				if status, text := g.chat(c.path, streamChat); status != http.StatusOK || !isWholeChat(text) && text != stopped.body {
@@ -388,7 +388,7 @@ func TestQueuedStreamGetsNoKeepAlive(t *testing.T) {
 	t.Parallel()
 	g := newVLLMRig(t, func(o *proxy.Options) { o.Limits.KeepAlive, o.Admit.MaxWait = time.Millisecond, 50*time.Millisecond }, healthyChat(t))
 	for range 8 {
-		lease, _ := g.pool.Claim(time.Now(), core.Request{Model: llama})
+		lease, _ := g.pool.Claim(time.Now(), core.Query{Request: core.Request{Model: llama}})
 		defer lease.Done(time.Now(), core.Outcome{End: core.EndServed})
 	}
 	if status, text := g.chat(chatURL, streamChat); status != http.StatusTooManyRequests {

@@ -127,7 +127,7 @@ func TestClientsOwnWaitIsNotDoubled(t *testing.T) {
 				gatewayError(http.StatusTooManyRequests, c.reason)(w, r)
 			})
 			w := httptest.NewRecorder()
-			req := core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: true}
+			req := core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: true}}
 			in := newRequest(t, http.MethodPost, chatURL, strings.NewReader(streamChat), c.fields...)
 			client.proxy.Relay(w, in, req, &trial{failed: map[core.RegionID]time.Time{}})
 			if w.Code != http.StatusTooManyRequests || asked != c.regions {

@@ -42,7 +42,7 @@ const (
 func (a *peerAttempt) setRemoteWaitLimit() {
 	if lease, ok := a.place.Region.(*place.QueueLease); ok && lease.MayWait {
 		limits := a.x.proxy.queueLimits.Load()
-		a.remoteWait.limit = max(limits.WaitLimit(a.x.req), limits.BusyWaitLimit(a.x.req))
+		a.remoteWait.limit = max(limits.WaitLimit(a.x.req.Request), limits.BusyWaitLimit(a.x.req.Request))
 		if lease.IsFull {
 			a.remoteWait.state.Store(waitingThere)
 		}
@@ -138,7 +138,7 @@ func (x *exchange) reportWaitState(state string) {
 
 // busyWait returns how long the request may wait here while its pods are working, or zero if it has a timeout.
 func (x *exchange) busyWait() time.Duration {
-	limit := x.proxy.queueLimits.Load().BusyWaitLimit(x.req)
+	limit := x.proxy.queueLimits.Load().BusyWaitLimit(x.req.Request)
 	if hasRun := x.duplex() || x.req.Same != (core.Fingerprint{}); hasRun {
 		return limit
 	}

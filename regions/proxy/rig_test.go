@@ -108,7 +108,7 @@ func newRig(tb testing.TB, tune func(*proxy.Options), pods ...string) *rig {
 		if r.Header.Get("Test-Cache-Aware") != "" {
 			hashes, promptBytes = []uint64{1}, prefix.Bytes(1)
 		}
-		g.proxy.Forward(w, r, core.Request{
+		g.proxy.Forward(w, r, core.Query{Request: core.Request{
 			Prefix: hashes, PromptBytes: promptBytes,
 			Model: model, Client: netip.MustParseAddr("198.51.100.7"),
 			Replayable: strings.Contains(r.URL.Path, "/generate") || strings.HasSuffix(r.URL.Path, "/ModelStreamInfer") || r.URL.Path == "/v1/completions",
@@ -118,7 +118,7 @@ func newRig(tb testing.TB, tune func(*proxy.Options), pods ...string) *rig {
 			From:       core.RegionID(r.Header.Get(proxy.SpillHeader)),
 			MaxWait:    wait,
 			Until:      until,
-		})
+		}})
 	})}
 	server.Protocols = new(http.Protocols) // those of the gateway's server
 	server.Protocols.SetHTTP1(true)

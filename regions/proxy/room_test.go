@@ -14,17 +14,17 @@ import (
 )
 
 // longPrompt returns a request of 100,000 tokens.
-func longPrompt(letter string) core.Request {
+func longPrompt(letter string) core.Query {
 	var h prefix.Hasher
 	n, _ := h.Write([]byte(strings.Repeat(letter, 400_000)))
-	return core.Request{Model: llama, PromptBytes: n, Prefix: h.Blocks(), MaxWait: time.Minute}
+	return core.Query{Request: core.Request{Model: llama, PromptBytes: n, Prefix: h.Blocks(), MaxWait: time.Minute}}
 }
 
 func TestLongPromptWaitsForRoomAndDelaysNoOther(t *testing.T) {
 	g := newRig(t, nil, startPod(t, echo("a")))
 	g.pool.SetFacts(time.Now(), "a", llama, core.Facts{CacheTokens: 150_000, Active: -1, Waiting: -1, At: time.Now()})
 	running, _ := g.pool.Claim(time.Now(), longPrompt("a"))
-	send := func(ctx context.Context, req core.Request) <-chan int {
+	send := func(ctx context.Context, req core.Query) <-chan int {
 		status := make(chan int, 1)
 		go func() {
 			w := httptest.NewRecorder()
@@ -48,7 +48,7 @@ func TestLongPromptWaitsForRoomAndDelaysNoOther(t *testing.T) {
 	if status := <-send(t.Context(), hurried); status == http.StatusOK {
 		t.Error("a short timeout gets a request past the others")
 	}
-	if status := <-send(t.Context(), core.Request{Model: llama}); status != http.StatusOK || g.proxy.WaitingFor(llama) > 0 {
+	if status := <-send(t.Context(), core.Query{Request: core.Request{Model: llama}}); status != http.StatusOK || g.proxy.WaitingFor(llama) > 0 {
 		t.Errorf("a short request got status %d, behind %d others", status, g.proxy.WaitingFor(llama))
 	}
 	awaitHeld(1)

@@ -32,7 +32,7 @@ type fakeSpiller struct {
 
 func (e *fakeSpiller) Knows(core.ModelName) bool { return e.knows }
 
-func (e *fakeSpiller) Spill(_ time.Time, req core.Request, _ bool) (place.SpillLease, bool) {
+func (e *fakeSpiller) Spill(_ time.Time, req core.Query, _ bool) (place.SpillLease, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if len(e.urls) == 0 || slices.Contains(req.Not, "there") {
@@ -47,7 +47,7 @@ func (e *fakeSpiller) Spill(_ time.Time, req core.Request, _ bool) (place.SpillL
 	return &ticket{e: e, to: to}, true
 }
 
-func (e *fakeSpiller) Forward(now time.Time, req core.Request) (*place.QueueLease, bool) {
+func (e *fakeSpiller) Forward(now time.Time, req core.Query) (*place.QueueLease, bool) {
 	lease, ok := e.Spill(now, req, true)
 	return &place.QueueLease{SpillLease: lease}, ok
 }

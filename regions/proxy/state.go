@@ -21,7 +21,7 @@ func (x *exchange) pin() {
 	if state.ID == "" || state.Kind == core.StateRequest && state.Creates {
 		return
 	}
-	key := stateKey(&x.req, state.ID)
+	key := stateKey(&x.req.Request, state.ID)
 	owner, known := x.proxy.owners.Get(key)
 	if state.Kind == core.StateRequest {
 		// A cancellation takes no slot, so that it does not queue behind the
@@ -107,9 +107,9 @@ func (x *exchange) trackRunning(pod core.PodID) {
 	switch state := x.req.State; {
 	case state.Kind != core.StateRequest || !state.Creates:
 	case pod == "":
-		x.proxy.owners.Remove(stateKey(&x.req, state.ID))
+		x.proxy.owners.Remove(stateKey(&x.req.Request, state.ID))
 	default:
-		x.proxy.owners.Add(stateKey(&x.req, state.ID), pod)
+		x.proxy.owners.Add(stateKey(&x.req.Request, state.ID), pod)
 	}
 }
 
@@ -122,7 +122,7 @@ func (x *exchange) rememberOwner(pod core.PodID, res *http.Response) {
 	if code, ended := rpc.Answered(res.Header); res.StatusCode != http.StatusOK || ended && code != rpc.OK {
 		return
 	}
-	remember := func(id string) { x.proxy.owners.Add(stateKey(&x.req, id), pod) }
+	remember := func(id string) { x.proxy.owners.Add(stateKey(&x.req.Request, id), pod) }
 	if state.ID != "" {
 		remember(state.ID)
 	}

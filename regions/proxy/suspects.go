@@ -20,7 +20,7 @@ import (
 const maxSkipped = 4
 
 func (x *exchange) requestOn(pod core.PodID, begun time.Time) suspect.Request {
-	return suspect.Request{Seat: core.Seat{Pod: pod, Model: x.req.Model}, By: sender.Of(&x.req), Begun: begun}
+	return suspect.Request{Seat: core.Seat{Pod: pod, Model: x.req.Model}, By: sender.Of(&x.req.Request), Begun: begun}
 }
 
 // skipsSuspect reports whether the request should give up the destination that it has claimed for another pod.

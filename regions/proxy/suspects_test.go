@@ -134,7 +134,7 @@ func TestOneSenderEjectsNoPodThatAnotherUses(t *testing.T) {
 	broken.Store(true) // as if the sender knew which requests go to this pod
 	fault := inferFault{status: http.StatusInternalServerError}
 	g := newRig(t, clock.tune, fault.startPod(t, &broken), fault.startPod(t, &never))
-	lease, _ := g.pool.Claim(time.Now(), core.Request{Model: llama, Key: "another"})
+	lease, _ := g.pool.Claim(time.Now(), core.Query{Request: core.Request{Model: llama, Key: "another"}})
 	lease.Done(time.Now(), core.Outcome{End: core.EndServed})
 	if failed := fault.client(t, g)(300); failed > 15 || g.isEjected(0) || g.blamed() > 0 {
 		t.Errorf("%d of 300 failed: %+v", failed, g.pool.Pods())

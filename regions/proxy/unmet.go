@@ -29,7 +29,7 @@ func (p *Proxy) CountUnmet(model core.ModelName) {
 }
 
 // ReportUnmet makes the region in which req would have waited call [Proxy.CountUnmet]. It does not block.
-func (p *Proxy) ReportUnmet(req core.Request) {
+func (p *Proxy) ReportUnmet(req core.Query) {
 	if _, isRecent := p.reportsUnmet.LoadOrStore(req.Model, true); isRecent {
 		return
 	}
@@ -41,9 +41,9 @@ func (p *Proxy) ReportUnmet(req core.Request) {
 		body, _ := json.Marshal(map[string]core.ModelName{"model": req.Model})                       // never fails
 		r, _ := http.NewRequestWithContext(ctx, http.MethodPost, "/tokenize", bytes.NewReader(body)) // likewise
 		r.Header.Set("Content-Type", "application/json")
-		p.Forward(noClient{}, r, core.Request{
+		p.Forward(noClient{}, r, core.Query{Request: core.Request{
 			Model: req.Model, Frontend: core.OpenAI, Aside: true, Key: req.Key, Team: req.Team, Only: req.Only, Residency: req.Residency,
-		})
+		}})
 		<-ctx.Done()
 	}()
 }

@@ -48,8 +48,8 @@ func (a *providerAttempt) quoteOwnTokens() {
 	}
 	req.Prefix = req.Blocks
 	index, holder := a.x.proxy.opts.Prefixes, "provider "+string(a.region)
-	a.metering.own = cachedtokens.Own(cachedtokens.Prompt{Bytes: req.PromptBytes, Blocks: len(req.Blocks), Match: index.Find(a.begun, holder, &req)})
-	index.Add(a.begun, holder, &req)
+	a.metering.own = cachedtokens.Own(cachedtokens.Prompt{Bytes: req.PromptBytes, Blocks: len(req.Blocks), Match: index.Find(a.begun, holder, &req.Request)})
+	index.Add(a.begun, holder, &req.Request)
 }
 
 // WithOwnHits implements [meter.Cache]. A peer has dealt with the hits of its own pods.

@@ -162,7 +162,7 @@ func playOnProxy(t *testing.T, s failureSequence) (int, clientResult) {
 	p := proxy.New(o)
 	defer p.CloseIdle()
 	gateway := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		p.Forward(w, r, core.Request{Model: "llama", Replayable: true, Streams: true, Frontend: core.HTTP})
+		p.Forward(w, r, core.Query{Request: core.Request{Model: "llama", Replayable: true, Streams: true, Frontend: core.HTTP}})
 	}))
 	defer gateway.Close()
 
@@ -196,7 +196,7 @@ func playOnEngine(t *testing.T, s failureSequence) (int, clientResult) {
 
 	c := &scriptedCaller{sequence: s, region: w.regions[0]}
 	c.exchange = c.region.nextAgent().enter(
-		core.Request{Model: "llama", Replayable: true, Streams: true}, work{prompt: 100, answer: 100, streams: true}, c, guestTurn{})
+		core.Query{Request: core.Request{Model: "llama", Replayable: true, Streams: true}}, work{prompt: 100, answer: 100, streams: true}, c, guestTurn{})
 	w.clock.Run(time.Minute)
 	if left := w.Left(); len(left) > 0 {
 		t.Errorf("leaked: %v", left)

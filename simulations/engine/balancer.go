@@ -91,7 +91,7 @@ type balanced struct {
 
 // Claim implements place.Pool. Its leases take no slot, so the pool neither limits them nor learns
 // from their latency.
-func (b balanced) Claim(now time.Time, req core.Request) (*pool.Lease, pool.Refusal) {
+func (b balanced) Claim(now time.Time, req core.Query) (*pool.Lease, pool.Refusal) {
 	a := b.s.agent
 	req.Aside = true
 	var pods []Pod
@@ -118,7 +118,7 @@ type offloaded struct {
 }
 
 // Spill implements place.Spiller.
-func (o offloaded) Spill(time.Time, core.Request, bool) (place.SpillLease, bool) {
+func (o offloaded) Spill(time.Time, core.Query, bool) (place.SpillLease, bool) {
 	to, ok := o.policy.ChooseRegion(o.s.agent.region.index, o.s.job())
 	if !ok {
 		return nil, false

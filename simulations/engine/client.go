@@ -280,9 +280,12 @@ func (q *request) arrive() {
 	if !a.pool.UsesSpareCapacity(class) {
 		a.clients.Arrived(q.w.clock.Time(), who.Unit.Addr(), q.model, q.w.net.Shortest(int(q.client.cell), q.region))
 	}
-	s := a.enter(core.Request{
-		Model: q.model, Client: who.Unit.Addr(), Replayable: true, Streams: q.work.streams, Affinity: q.work.affinity(),
-		Residency: core.Residency(q.load.spec.Geography), Class: class,
+	s := a.enter(core.Query{
+		Request: core.Request{
+			Model: q.model, Client: who.Unit.Addr(), Replayable: true, Streams: q.work.streams,
+			Residency: core.Residency(q.load.spec.Geography), Class: class,
+		},
+		Affinity: q.work.affinity(),
 	}, q.remaining(), q, guestTurn{})
 	if !s.over {
 		q.exchange = s

@@ -36,7 +36,7 @@ type connectProxy struct {
 // relay is the state of a request in a connectProxy. A retry by the SDK starts a new one.
 type relay struct {
 	*connectProxy
-	req     core.Request
+	req     core.Query
 	policy  retry.Policy
 	resumes resume.Resumes
 	// delivered counts the tokens that the client has from earlier regions, and received those from the current one.
@@ -53,10 +53,10 @@ func (q *request) beginRelay() {
 	if q.host.proxy == nil {
 		q.host.proxy = &connectProxy{down: map[core.RegionID]bool{}}
 	}
-	r := &relay{connectProxy: q.host.proxy, req: core.Request{Model: q.model}}
-	r.policy = retry.Policy{Search: &place.Search{Request: &r.req}, Futility: &r.futility}
+	r := &relay{connectProxy: q.host.proxy, req: core.Query{Request: core.Request{Model: q.model}}}
+	r.policy = retry.Policy{Search: &place.Search{Query: &r.req}, Futility: &r.futility}
 	r.policy.Tries = retry.Tries{Budgets: &r.budgets, Model: q.model, Replays: connectReplays, Misses: proxy.DefaultLimits().Misses}
-	r.policy.Tries.Begin(q.w.clock.Time(), &r.req)
+	r.policy.Tries.Begin(q.w.clock.Time(), &r.req.Request)
 	q.relay = r
 	if r.route != nil {
 		q.moveOn()

@@ -105,7 +105,7 @@ func (s *exchange) describe(p *pod, silence time.Duration) evict.Request {
 
 // review carries out the decision about a request.
 func (s *exchange) review(at evict.Destination, r evict.Request) {
-	at.Redundant = at.Redundant || s.search.Places.CanMove(s.now(), core.Request{Model: s.req.Model}, false, false)
+	at.Redundant = at.Redundant || s.search.Places.CanMove(s.now(), core.Query{Request: core.Request{Model: s.req.Model}}, false, false)
 	if at.Health == evict.Frozen {
 		others := s.agent.pool.HasOther(s.req, s.pod.id)
 		r.Elsewhere = s.search.Places.CanMove(s.now(), s.req, others, s.started)

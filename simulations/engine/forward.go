@@ -21,7 +21,7 @@ type guestTurn struct {
 }
 
 // Forward leases the region in which a request that no local pod can serve takes its turn.
-func (o overflow) Forward(now time.Time, req core.Request) (*place.QueueLease, bool) {
+func (o overflow) Forward(now time.Time, req core.Query) (*place.QueueLease, bool) {
 	lease, ok := o.Spiller.Forward(now, req)
 	if ok {
 		lease.SpillLease = o.watch(now, &req, lease.SpillLease, true)
@@ -30,7 +30,7 @@ func (o overflow) Forward(now time.Time, req core.Request) (*place.QueueLease, b
 }
 
 // Join leases a place in the queue of a region that has a shorter one.
-func (o overflow) Join(now time.Time, req core.Request, region core.RegionID) (*place.QueueLease, bool) {
+func (o overflow) Join(now time.Time, req core.Query, region core.RegionID) (*place.QueueLease, bool) {
 	lease, ok := o.Spiller.Join(now, req, region)
 	if ok {
 		lease.SpillLease = o.watch(now, &req, lease.SpillLease, true)
@@ -62,7 +62,7 @@ func (s *exchange) askForTurn() guestTurn {
 	}
 	turn := guestTurn{granted: true, age: s.began.Sub(s.begun)}
 	if s.search.BusyWait == 0 || s.search.Expired(s.began) {
-		limit := s.agent.admit.WaitLimit(s.req)
+		limit := s.agent.admit.WaitLimit(s.req.Request)
 		turn.maxWait = cmp.Or(s.search.Queued(s.began, limit).MaxWait, limit)
 	}
 	return turn
@@ -70,7 +70,7 @@ func (s *exchange) askForTurn() guestTurn {
 
 // busyWait returns how long the request may wait here while its pods are working, or zero if it has a timeout.
 func (s *exchange) busyWait() time.Duration {
-	limit := s.agent.admit.BusyWaitLimit(s.req)
+	limit := s.agent.admit.BusyWaitLimit(s.req.Request)
 	if hasRun := s.req.Same != (core.Fingerprint{}); hasRun {
 		return limit
 	}

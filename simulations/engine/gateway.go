@@ -52,7 +52,7 @@ type requestEvent struct {
 type exchange struct {
 	agent   *agent
 	caller  caller
-	req     core.Request
+	req     core.Query
 	work    work
 	begun   time.Time
 	search  place.Search
@@ -114,7 +114,7 @@ type overflow struct {
 }
 
 // Spill implements place.Spiller.
-func (o overflow) Spill(now time.Time, req core.Request, must bool) (place.SpillLease, bool) {
+func (o overflow) Spill(now time.Time, req core.Query, must bool) (place.SpillLease, bool) {
 	lease, ok := o.Spiller.Spill(now, req, must)
 	if !ok {
 		return nil, false
@@ -123,7 +123,7 @@ func (o overflow) Spill(now time.Time, req core.Request, must bool) (place.Spill
 }
 
 // watch reports a lease, and later its end, to the observer.
-func (o overflow) watch(now time.Time, req *core.Request, lease place.SpillLease, must bool) place.SpillLease {
+func (o overflow) watch(now time.Time, req *core.Query, lease place.SpillLease, must bool) place.SpillLease {
 	notify := o.agent.w.observer.Spilled
 	if notify == nil {
 		return lease
@@ -151,7 +151,7 @@ func (l *watchedLease) Done(now time.Time, out core.Outcome) {
 }
 
 // enter starts a request at the agent. req.From is set for a spilled request.
-func (a *agent) enter(req core.Request, k work, g caller, turn guestTurn) *exchange {
+func (a *agent) enter(req core.Query, k work, g caller, turn guestTurn) *exchange {
 	limits := proxy.DefaultLimits()
 	req.PromptBytes, req.Prefix = k.prompt*bytesPerToken, nil
 	req.BodyBytes = req.PromptBytes
@@ -161,7 +161,7 @@ func (a *agent) enter(req core.Request, k work, g caller, turn guestTurn) *excha
 	}
 	s := &exchange{agent: a, caller: g, req: req, work: k, turn: turn, begun: a.w.clock.Time()}
 	s.offerProviders()
-	s.search = place.Search{Places: a.placesFor(s), Request: &s.req, Rest: limits.Rest}
+	s.search = place.Search{Places: a.placesFor(s), Query: &s.req, Rest: limits.Rest}
 	if turn.granted {
 		s.req.MaxWait = turn.maxWait
 		s.search.GrantTurn(s.begun, turn.age)
@@ -178,7 +178,7 @@ func (s *exchange) register(replays int) {
 	s.slot, a.exchanges = len(a.exchanges), append(a.exchanges, s)
 	s.policy.Search, s.policy.Futility = &s.search, &a.futility
 	s.policy.Tries = retry.Tries{Budgets: &a.budgets, Model: s.req.Model, Replays: replays, Misses: proxy.DefaultLimits().Misses}
-	s.policy.Tries.Begin(s.begun, &s.req)
+	s.policy.Tries.Begin(s.begun, &s.req.Request)
 	if s.work.killed {
 		s.policy.CarryKill()
 	}

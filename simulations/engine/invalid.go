@@ -45,7 +45,7 @@ func (w *World) sendUnservable(f *simulations.Fault, k work) {
 		model = r.spec.Models[0].Name
 	}
 	if !r.unreachable() {
-		req := core.Request{Model: model, Client: invalidClientAddr, Replayable: true, Streams: k.streams}
+		req := core.Query{Request: core.Request{Model: model, Client: invalidClientAddr, Replayable: true, Streams: k.streams}}
 		r.nextAgent().enter(req, k, invalidClient{}, guestTurn{})
 	}
 }

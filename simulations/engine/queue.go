@@ -36,7 +36,7 @@ func (s *exchange) awaitSlot() { s.wait(core.ForSlot, s.search.Try, s.dispatch) 
 func (s *exchange) wait(resource core.Resource, try admit.Try, then func(error)) {
 	now, a := s.now(), s.agent
 	queue, poll := a.queues, a.admit.PollEvery(resource)
-	queued := s.search.Queued(now, a.admit.WaitLimit(s.req))
+	queued := s.search.Queued(now, a.admit.WaitLimit(s.req.Request))
 	queued.Awaits = resource
 	ticket, err := queue.Offer(now, queued, s.begun.Add(-s.turn.age), try, func(_ time.Time, err error) {
 		s.ticket = nil

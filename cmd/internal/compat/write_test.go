@@ -227,7 +227,7 @@ func writeMessages() {
 	} {
 		writeFile(name+".pb", data)
 	}
-	writeFile("spillover.token", []byte(forwardtoken.Issue(eu, "us", *sample[core.Request](), written)))
+	writeFile("spillover.token", []byte(forwardtoken.Issue(eu, "us", *sample[core.Query](), written)))
 }
 
 func writeState(t *testing.T) {

@@ -94,7 +94,7 @@ func (t *trip) isDown(id core.RegionID) bool { return t.proxy.known.get(id).isDo
 const pollEvery = 50 * time.Millisecond
 
 // Lease implements proxy.Fleet.
-func (t *trip) Lease(ctx context.Context, req core.Request, wait bool) (place.SpillLease, error) {
+func (t *trip) Lease(ctx context.Context, req core.Query, wait bool) (place.SpillLease, error) {
 	if t.routeErr == nil && t.needsTerms() { // the key's restrictions may have changed while a stream ran
 		current, err := t.currentTerms(ctx)
 		if err != nil {

@@ -62,7 +62,7 @@ func (v *Voucher) Guest() core.Guest {
 }
 
 // Issue returns the header value for a request that spills over to the given region.
-func Issue(by *fleet.Identity, to core.RegionID, req core.Request, now time.Time) string {
+func Issue(by *fleet.Identity, to core.RegionID, req core.Query, now time.Time) string {
 	v := Voucher{
 		From: core.RegionID(by.Cert.Name), To: to, Model: req.Model, Key: req.Key, Team: req.Team, User: req.User, Class: req.Class, Same: req.Same,
 		Residency: req.Residency.Geographies(), At: now.UnixMilli(), Nonce: replay.NewNonce(),

@@ -40,7 +40,7 @@ func identity(t testing.TB, a *fleet.Authority, role fleet.Role, name string) *f
 	return id
 }
 
-var request = core.Request{Model: "llama", Key: "team-1", User: "ann", Class: core.ClassHigh}
+var request = core.Query{Request: core.Request{Model: "llama", Key: "team-1", User: "ann", Class: core.ClassHigh}}
 
 func TestVoucherIsSingleUse(t *testing.T) {
 	a := authority(t)
@@ -71,7 +71,7 @@ func TestVoucherIsSingleUse(t *testing.T) {
 
 func TestVoucherCarriesOnlyGeographies(t *testing.T) {
 	a := authority(t)
-	token := forwardtoken.Issue(identity(t, a, fleet.RoleRegion, "paris"), "bern", core.Request{Model: "llama", Residency: "eu;@paris,@bern"}, epoch)
+	token := forwardtoken.Issue(identity(t, a, fleet.RoleRegion, "paris"), "bern", core.Query{Request: core.Request{Model: "llama", Residency: "eu;@paris,@bern"}}, epoch)
 	if v, err := forwardtoken.NewChecker("bern", fleet.NewRoots(a)).Check(token, epoch); err != nil || v.Residency != "eu" {
 		t.Errorf("got %+v, %v", v, err)
 	}

@@ -56,7 +56,7 @@ func (c *Claim) HostedTransport() http.RoundTripper { return c }
 func (c *Claim) Lost(context.Context, core.RegionID) bool { return false }
 
 // Lease implements [proxy.Fleet].
-func (c *Claim) Lease(context.Context, core.Request, bool) (place.SpillLease, error) {
+func (c *Claim) Lease(context.Context, core.Query, bool) (place.SpillLease, error) {
 	if c.leased {
 		return nil, errTried
 	}

@@ -21,16 +21,16 @@ func (NoPods) BodyLimits() client.Limits {
 }
 
 // Func returns a forwarder that calls forward.
-func Func(forward func(http.ResponseWriter, *http.Request, core.Request)) gateway.Forwarder {
+func Func(forward func(http.ResponseWriter, *http.Request, core.Query)) gateway.Forwarder {
 	return function{forward: forward}
 }
 
 type function struct {
 	NoPods
-	forward func(http.ResponseWriter, *http.Request, core.Request)
+	forward func(http.ResponseWriter, *http.Request, core.Query)
 }
 
-func (f function) Forward(w http.ResponseWriter, r *http.Request, req core.Request) {
+func (f function) Forward(w http.ResponseWriter, r *http.Request, req core.Query) {
 	f.forward(w, r, req)
 }
 

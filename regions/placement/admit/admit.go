@@ -104,11 +104,11 @@ func (a *Admission) SetLimits(o Options) Options {
 // Enter claims a slot for req by calling try, and waits in the model's queue if necessary. since is when the request
 // arrived at the gateway. If the request is not admitted, Enter returns a [*RefusedError], [ErrLimited] or the cause
 // of ctx.
-func (a *Admission) Enter(ctx context.Context, req core.Request, since time.Time, try Try) error {
+func (a *Admission) Enter(ctx context.Context, req Entry, since time.Time, try Try) error {
 	now := a.opts.Now()
 	t, done, err := a.offer(now, &req, since, try)
 	if t == nil {
-		if isDeclined := isSpilledIn(&req) && err != nil; !isDeclined { // no refusal: the sending region serves it
+		if isDeclined := isSpilledIn(&req.Request) && err != nil; !isDeclined { // no refusal: the sending region serves it
 			a.metrics.countResult(req.Model, err)
 		}
 		return err
@@ -141,7 +141,7 @@ func (a *Admission) await(ctx context.Context, t *Ticket, done <-chan error) err
 }
 
 // timeLeft returns how much longer t may wait in the queue. It first postpones t's deadline if the request has a
-// [core.Patience], which allows a longer wait while the request's pods are working.
+// [Patience], which allows a longer wait while the request's pods are working.
 func (a *Admission) timeLeft(t *Ticket) time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -152,7 +152,7 @@ func (a *Admission) timeLeft(t *Ticket) time.Duration {
 
 // offer calls [Lines.Offer] under the lock. If the request must wait, offer returns its ticket and the channel that will
 // receive the result of the wait. Otherwise the ticket is nil, and the error is the result.
-func (a *Admission) offer(now time.Time, req *core.Request, since time.Time, try Try) (*Ticket, <-chan error, error) {
+func (a *Admission) offer(now time.Time, req *Entry, since time.Time, try Try) (*Ticket, <-chan error, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	t, err := a.lines.offer(now, req, since, try, nil)

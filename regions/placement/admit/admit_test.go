@@ -59,11 +59,11 @@ func (d *desk) try(name string) admit.Try {
 }
 
 // come submits a request and waits until it is admitted or queued.
-func (d *desk) come(name string, req core.Request) {
+func (d *desk) come(name string, req admit.Entry) {
 	d.enter(d.t.Context(), name, req, d.try(name))
 }
 
-func (d *desk) enter(ctx context.Context, name string, req core.Request, try admit.Try) {
+func (d *desk) enter(ctx context.Context, name string, req admit.Entry, try admit.Try) {
 	req.Model = llama
 	since := time.Now()
 	d.in.Go(func() {
@@ -111,14 +111,14 @@ func pass(d time.Duration) { <-time.After(d) }
 func TestFirstComeFirstServedByClass(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		d := newDesk(t, 1, nil)
-		d.come("a", core.Request{})
-		d.come("b", core.Request{})
+		d.come("a", admit.Entry{})
+		d.come("b", admit.Entry{})
 		pass(time.Millisecond)
-		d.come("low", core.Request{Class: core.ClassLow})
+		d.come("low", admit.Entry{Request: core.Request{Class: core.ClassLow}})
 		pass(time.Millisecond)
-		d.come("c", core.Request{})
+		d.come("c", admit.Entry{})
 		pass(time.Millisecond)
-		d.come("high", core.Request{Class: core.ClassHigh})
+		d.come("high", admit.Entry{Request: core.Request{Class: core.ClassHigh}})
 		d.wantOrder("a")
 		if got := d.a.Waiting()[llama]; got != 4 {
 			t.Errorf("%d wait, want 4", got)
@@ -135,11 +135,11 @@ func TestFirstComeFirstServedByClass(t *testing.T) {
 func TestNewRequestDoesNotSkipQueue(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		d := newDesk(t, 0, nil)
-		d.come("a", core.Request{})
+		d.come("a", admit.Entry{})
 		d.mu.Lock()
 		d.free = 1 // without calling Free
 		d.mu.Unlock()
-		d.come("b", core.Request{})
+		d.come("b", admit.Entry{})
 		d.wantOrder()
 		pass(admit.DefaultOptions().Poll) // polling finds the slot
 		synctest.Wait()
@@ -156,9 +156,9 @@ func TestRetryKeepsQueuePosition(t *testing.T) {
 		d := newDesk(t, 0, nil)
 		came := time.Now()
 		pass(time.Second)
-		d.come("young", core.Request{})
+		d.come("young", admit.Entry{})
 		d.in.Go(func() {
-			if err := d.a.Enter(t.Context(), core.Request{Model: llama}, came, d.try("old")); err != nil {
+			if err := d.a.Enter(t.Context(), admit.Entry{Request: core.Request{Model: llama}}, came, d.try("old")); err != nil {
 				t.Error(err)
 			}
 		})
@@ -173,7 +173,7 @@ func TestIneligibleWaiterIsSkipped(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		d := newDesk(t, 0, nil)
 		picky := true
-		d.enter(t.Context(), "picky", core.Request{Frontend: core.GRPC}, func(now time.Time, line admit.Line) admit.Verdict {
+		d.enter(t.Context(), "picky", admit.Entry{Request: core.Request{Frontend: core.GRPC}}, func(now time.Time, line admit.Line) admit.Verdict {
 			if d.mu.Lock(); picky {
 				d.mu.Unlock()
 				return admit.Pass
@@ -181,8 +181,8 @@ func TestIneligibleWaiterIsSkipped(t *testing.T) {
 			d.mu.Unlock()
 			return d.try("picky")(now, line)
 		})
-		d.come("b", core.Request{})
-		d.come("c", core.Request{})
+		d.come("b", admit.Entry{})
+		d.come("c", admit.Entry{})
 		d.release(1)
 		d.wantOrder("b")
 		d.mu.Lock()
@@ -196,10 +196,10 @@ func TestIneligibleWaiterIsSkipped(t *testing.T) {
 
 // TestNoHeadOfLineBlocking checks that requests that fit no free slot do not block later ones.
 func TestNoHeadOfLineBlocking(t *testing.T) {
-	for name, request := range map[string]core.Request{
-		"calls":   {Frontend: core.GRPC},
-		"resumes": {Same: core.Fingerprint{Version: 7}},
-		"retries": {Tried: []core.PodID{"a"}},
+	for name, request := range map[string]admit.Entry{
+		"calls":   {Request: core.Request{Frontend: core.GRPC}},
+		"resumes": admit.NewEntry(&core.Query{Same: core.Fingerprint{Version: 7}}),
+		"retries": admit.NewEntry(&core.Query{Tried: []core.PodID{"a"}}),
 	} {
 		t.Run(name, func(t *testing.T) {
 			virtualtime.Test(t, func(t *testing.T) {
@@ -212,7 +212,7 @@ func TestNoHeadOfLineBlocking(t *testing.T) {
 						return admit.Pass
 					})
 				}
-				d.come("b", core.Request{})
+				d.come("b", admit.Entry{})
 				tries = 0
 				d.release(1)
 				d.wantOrder("b")
@@ -220,7 +220,7 @@ func TestNoHeadOfLineBlocking(t *testing.T) {
 					t.Errorf("%d tries for a release", tries)
 				}
 				d.release(1)
-				d.come("c", core.Request{}) // there is room
+				d.come("c", admit.Entry{}) // there is room
 				d.wantOrder("b", "c")
 				leave()
 				d.in.Wait()
@@ -248,7 +248,7 @@ func TestQueueWaitTimeouts(t *testing.T) {
 					}
 				})
 				begun := time.Now()
-				d.come("a", core.Request{MaxWait: tt.asked})
+				d.come("a", admit.Entry{Request: core.Request{MaxWait: tt.asked}})
 				d.in.Wait()
 				if got := time.Since(begun); got != tt.want {
 					t.Errorf("waited for %v, want %v", got, tt.want)
@@ -267,8 +267,8 @@ func TestCanceledRequestLeavesQueue(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		d := newDesk(t, 0, nil)
 		ctx, leave := context.WithCancel(t.Context())
-		d.enter(ctx, "a", core.Request{}, d.try("a"))
-		d.come("b", core.Request{})
+		d.enter(ctx, "a", admit.Entry{}, d.try("a"))
+		d.come("b", admit.Entry{})
 		leave()
 		synctest.Wait()
 		if err := d.errs["a"]; !errors.Is(err, context.Canceled) {
@@ -285,17 +285,17 @@ func TestQueueLengthIsBounded(t *testing.T) {
 		d := newDesk(t, 0, func(o *admit.Options) { o.Bound = 3 })
 		for _, name := range []string{"a", "b", "c"} {
 			pass(time.Millisecond)
-			d.come(name, core.Request{})
+			d.come(name, admit.Entry{})
 		}
-		d.come("d", core.Request{})
+		d.come("d", admit.Entry{})
 		if why := d.refusal("d").Reason; why != admit.Full {
 			t.Errorf("d was refused for %v, want %v", why, admit.Full)
 		}
-		d.come("low", core.Request{Class: core.ClassLow})
+		d.come("low", admit.Entry{Request: core.Request{Class: core.ClassLow}})
 		if why := d.refusal("low").Reason; why != admit.Full {
 			t.Errorf("low was refused for %v, want %v", why, admit.Full)
 		}
-		d.come("high", core.Request{Class: core.ClassHigh})
+		d.come("high", admit.Entry{Request: core.Request{Class: core.ClassHigh}})
 		if why := d.refusal("c").Reason; why != admit.Crowded {
 			t.Errorf("c was refused for %v, want %v", why, admit.Crowded)
 		}
@@ -310,28 +310,28 @@ func TestRetryAfterIsByTheDrainRate(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		d := newDesk(t, 0, func(o *admit.Options) { o.Bound = 20 })
 		for i := range 20 {
-			d.come(fmt.Sprint(i), core.Request{MaxWait: time.Minute})
+			d.come(fmt.Sprint(i), admit.Entry{Request: core.Request{MaxWait: time.Minute}})
 		}
 		for range 10 {
 			pass(500 * time.Millisecond)
 			d.release(1)
 		}
 		for i := range 10 {
-			d.come(fmt.Sprint(20+i), core.Request{MaxWait: time.Minute})
+			d.come(fmt.Sprint(20+i), admit.Entry{Request: core.Request{MaxWait: time.Minute}})
 		}
-		d.come("one too many", core.Request{MaxWait: time.Minute})
+		d.come("one too many", admit.Entry{Request: core.Request{MaxWait: time.Minute}})
 		// Twenty requests at two per second, plus up to 20% of jitter.
 		if got := d.refusal("one too many").RetryAfter; got < 10*time.Second || got > 12*time.Second {
 			t.Errorf("RetryAfter = %v, want 10 to 12 s", got)
 		}
-		d.come("in a hurry", core.Request{Class: core.ClassHigh, MaxWait: time.Millisecond})
+		d.come("in a hurry", admit.Entry{Request: core.Request{Class: core.ClassHigh, MaxWait: time.Millisecond}})
 		d.mu.Lock()
 		if d.errs["in a hurry"] != nil {
 			t.Errorf("high-priority request at the head of the queue failed: %v", d.errs["in a hurry"])
 		}
 		d.mu.Unlock()
 		d.release(30)
-		d.come("late", core.Request{})
+		d.come("late", admit.Entry{})
 		d.in.Wait()
 	})
 }
@@ -342,15 +342,15 @@ func TestLongWaitIsRejectedEarly(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		d := newDesk(t, 0, nil)
 		for i := range 20 {
-			d.come(fmt.Sprint(i), core.Request{})
+			d.come(fmt.Sprint(i), admit.Entry{})
 		}
 		for range 4 {
 			pass(time.Second)
 			d.release(1)
 		}
 		begun := time.Now()
-		d.come("patient", core.Request{MaxWait: 20 * time.Second})
-		d.come("impatient", core.Request{MaxWait: 10 * time.Second})
+		d.come("patient", admit.Entry{Request: core.Request{MaxWait: 20 * time.Second}})
+		d.come("impatient", admit.Entry{Request: core.Request{MaxWait: 10 * time.Second}})
 		if why := d.refusal("impatient").Reason; why != admit.Late || time.Since(begun) != 0 {
 			t.Errorf("refused for %v after %v, want %v at once", why, time.Since(begun), admit.Late)
 		}
@@ -372,7 +372,7 @@ func TestStaleDrainRateIsIgnored(t *testing.T) {
 		virtualtime.Test(t, func(t *testing.T) {
 			d := newDesk(t, 0, nil)
 			for i := range 5 {
-				d.come(fmt.Sprint("old", i), core.Request{})
+				d.come(fmt.Sprint("old", i), admit.Entry{})
 			}
 			for range 5 { // one each 2.4 s, so that the 13th waits for 30 s
 				pass(2400 * time.Millisecond)
@@ -381,7 +381,7 @@ func TestStaleDrainRateIsIgnored(t *testing.T) {
 			d.in.Wait()
 			pass(c.calm)
 			for i := range 40 {
-				d.come(fmt.Sprint("new", i), core.Request{})
+				d.come(fmt.Sprint("new", i), admit.Entry{})
 			}
 			for range 40 { // 4 s in all
 				pass(100 * time.Millisecond)
@@ -407,7 +407,7 @@ func TestOverflowHasTwoThresholds(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		d := newDesk(t, 0, nil)
 		for i := range 40 {
-			d.come(fmt.Sprint(i), core.Request{})
+			d.come(fmt.Sprint(i), admit.Entry{})
 		}
 		// Ten a second: 40 wait for 4 s, the last five for half a second.
 		for range 40 {
@@ -422,7 +422,7 @@ func TestOverflowHasTwoThresholds(t *testing.T) {
 			}
 		}
 		pass(time.Minute)
-		d.come("later", core.Request{})
+		d.come("later", admit.Entry{})
 		d.release(1)
 		d.in.Wait()
 		if last := d.lines[len(d.lines)-1]; last.Overflow {
@@ -440,7 +440,7 @@ func TestShortTimeoutSpillsImmediately(t *testing.T) {
 		o := admit.DefaultOptions()
 		o.Waits = map[core.ModelName]time.Duration{llama: patience}
 		lines, now, tried := admit.NewLines(o), time.Unix(0, 0), []bool{}
-		_, err := lines.Offer(now, core.Request{Model: llama}, now, func(_ time.Time, l admit.Line) admit.Verdict {
+		_, err := lines.Offer(now, admit.Entry{Request: core.Request{Model: llama}}, now, func(_ time.Time, l admit.Line) admit.Verdict {
 			tried = append(tried, l.Overflow)
 			return admit.Wait
 		}, func(time.Time, error) {})
@@ -474,14 +474,14 @@ func TestHalfFullQueueOverflows(t *testing.T) {
 			now = now.Add(time.Millisecond)
 			taken = false
 			lines.Free(now, llama)
-			if _, err := lines.Offer(now, core.Request{Model: llama}, now, try, func(time.Time, error) {}); err != nil {
+			if _, err := lines.Offer(now, admit.Entry{Request: core.Request{Model: llama}}, now, try, func(time.Time, error) {}); err != nil {
 				t.Fatal(err)
 			}
 		}
 		if waiting := lines.Waiting()[llama]; waiting != n || overflow != (n > 6) { // it is one less while one is served
 			t.Errorf("%d wait, want %d; overflow %v", waiting, n, overflow)
 		}
-		if _, err := lines.Offer(now, core.Request{Model: llama}, now, try, func(time.Time, error) {}); err != nil {
+		if _, err := lines.Offer(now, admit.Entry{Request: core.Request{Model: llama}}, now, try, func(time.Time, error) {}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -490,8 +490,8 @@ func TestHalfFullQueueOverflows(t *testing.T) {
 func TestZeroLengthQueue(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		d := newDesk(t, 1, func(o *admit.Options) { o.Bound = 0 })
-		d.come("a", core.Request{})
-		d.come("b", core.Request{Class: core.ClassHigh})
+		d.come("a", admit.Entry{})
+		d.come("b", admit.Entry{Request: core.Request{Class: core.ClassHigh}})
 		d.wantOrder("a")
 		if why := d.refusal("b").Reason; why != admit.Full {
 			t.Errorf("b was refused for %v, want %v", why, admit.Full)
@@ -511,17 +511,17 @@ func TestRecentRejections(t *testing.T) {
 			}
 		}
 		pass := func(d time.Duration) { <-time.After(d) }
-		d.come("waits in vain", core.Request{MaxWait: 20 * time.Second})
-		d.come("waits too", core.Request{MaxWait: 20 * time.Second})
+		d.come("waits in vain", admit.Entry{Request: core.Request{MaxWait: 20 * time.Second}})
+		d.come("waits too", admit.Entry{Request: core.Request{MaxWait: 20 * time.Second}})
 		counts(0)
-		d.come("one too many", core.Request{})
+		d.come("one too many", admit.Entry{})
 		counts(1)
-		d.come("from elsewhere", core.Request{From: "us-east"})
+		d.come("from elsewhere", admit.Entry{Request: core.Request{From: "us-east"}})
 		counts(1)
 		pass(5 * time.Second)
-		d.come("in a hurry", core.Request{MaxWait: time.Second})
+		d.come("in a hurry", admit.Entry{Request: core.Request{MaxWait: time.Second}})
 		counts(2)
-		d.come("of a higher class", core.Request{Class: core.ClassHigh})
+		d.come("of a higher class", admit.Entry{Request: core.Request{Class: core.ClassHigh}})
 		counts(3)
 		pass(4 * time.Second)
 		counts(3)
@@ -546,7 +546,7 @@ func TestQueueThatStopsDrainingOverflows(t *testing.T) {
 		return admit.Done
 	}
 	for range 101 {
-		if _, err := lines.Offer(now, core.Request{Model: llama}, now, try, func(time.Time, error) {}); err != nil {
+		if _, err := lines.Offer(now, admit.Entry{Request: core.Request{Model: llama}}, now, try, func(time.Time, error) {}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -568,7 +568,7 @@ func TestDeclinedSpilloverIsNoRefusal(t *testing.T) {
 		virtualtime.Test(t, func(t *testing.T) {
 			registry := prometheus.NewRegistry()
 			d := newDesk(t, 0, func(o *admit.Options) { o.Registry = registry })
-			err := d.a.Enter(t.Context(), core.Request{Model: llama, From: from}, time.Now(), d.try("a"))
+			err := d.a.Enter(t.Context(), admit.Entry{Request: core.Request{Model: llama, From: from}}, time.Now(), d.try("a"))
 			if got := testutil.CollectAndCount(registry, "rhumb_admit_refused_total"); err == nil || got != want {
 				t.Errorf("from %q: %v, and %d series of refusals; want an error and %d", from, err, got, want)
 			}

@@ -2,8 +2,6 @@ package admit
 
 import (
 	"time"
-
-	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // A request may pass up a free slot to wait for a pod that has its prompt cached; its Try then returns [Hold]. The rules in this
@@ -22,8 +20,8 @@ const (
 // mayEnterToHold reports whether the new request req may pass up a free slot to wait for a pod that has its prompt cached.
 // ahead is the number of queued requests before it, and memory is what all queued requests hold. The request may do so if the
 // queue is at most half full, and the request has time to spare. l is nil if the model has no queue yet.
-func (l *queue) mayEnterToHold(now time.Time, req *core.Request, ahead int, memory int64, o *Options) bool {
-	if isSpilledIn(req) || len(req.Prefix) == 0 { // only a cached prompt is worth holding for
+func (l *queue) mayEnterToHold(now time.Time, req *Entry, ahead int, memory int64, o *Options) bool {
+	if isSpilledIn(&req.Request) || len(req.Prefix) == 0 { // only a cached prompt is worth holding for
 		return false
 	}
 	length := 1
@@ -34,7 +32,7 @@ func (l *queue) mayEnterToHold(now time.Time, req *core.Request, ahead int, memo
 		wait = l.backlogFor(req.Class).expectedWait(now, ahead)
 	}
 	hasMemory := o.Memory == 0 || memory <= o.Memory/2
-	return hasMemory && length <= o.Bound/2 && o.waitLimit(req)/2-wait >= minHoldTime
+	return hasMemory && length <= o.Bound/2 && o.waitLimit(&req.Request)/2-wait >= minHoldTime
 }
 
 // mayHold reports whether the queued request t may pass up a free slot to wait for a pod that has its prompt cached. The

@@ -18,18 +18,18 @@ func holdIfAllowed(_ time.Time, line admit.Line) admit.Verdict {
 
 func TestHoldingGetsNoRequestRejected(t *testing.T) {
 	for name, c := range map[string]struct {
-		change   func(*admit.Options, *core.Request)
+		change   func(*admit.Options, *admit.Entry)
 		holdsFor time.Duration
 	}{
-		"for half of its own wait":         {func(_ *admit.Options, r *core.Request) { r.MaxWait = 5 * time.Second }, 2 * time.Second},
-		"for half of its client's timeout": {func(_ *admit.Options, r *core.Request) { r.Timeout = 6 * time.Second }, 2500 * time.Millisecond},
-		"not with a short wait":            {func(_ *admit.Options, r *core.Request) { r.MaxWait = time.Millisecond }, 0},
-		"not without a queue":              {func(o *admit.Options, _ *core.Request) { o.Bound = 0 }, 0},
-		"not without memory":               {func(o *admit.Options, r *core.Request) { r.Memory = o.Memory }, 0},
-		"not from another region":          {func(_ *admit.Options, r *core.Request) { r.From = "eu" }, 0},
+		"for half of its own wait":         {func(_ *admit.Options, r *admit.Entry) { r.MaxWait = 5 * time.Second }, 2 * time.Second},
+		"for half of its client's timeout": {func(_ *admit.Options, r *admit.Entry) { r.Timeout = 6 * time.Second }, 2500 * time.Millisecond},
+		"not with a short wait":            {func(_ *admit.Options, r *admit.Entry) { r.MaxWait = time.Millisecond }, 0},
+		"not without a queue":              {func(o *admit.Options, _ *admit.Entry) { o.Bound = 0 }, 0},
+		"not without memory":               {func(o *admit.Options, r *admit.Entry) { r.Memory = o.Memory }, 0},
+		"not from another region":          {func(_ *admit.Options, r *admit.Entry) { r.From = "eu" }, 0},
 	} {
 		o := admit.DefaultOptions()
-		req := core.Request{Model: "llama", Prefix: []uint64{1}}
+		req := admit.Entry{Request: core.Request{Model: "llama", Prefix: []uint64{1}}}
 		c.change(&o, &req)
 		lines := admit.NewLines(o)
 		began := time.Unix(1e9, 0)
@@ -49,7 +49,7 @@ func TestHeldRequestsKeepNoSlotFromOthers(t *testing.T) {
 	lines := admit.NewLines(admit.DefaultOptions())
 	now := time.Unix(1e9, 0)
 	offer := func(try admit.Try) *admit.Ticket {
-		ticket, err := lines.Offer(now, core.Request{Model: "llama", Prefix: []uint64{1}}, now, try, func(time.Time, error) {})
+		ticket, err := lines.Offer(now, admit.Entry{Request: core.Request{Model: "llama", Prefix: []uint64{1}}}, now, try, func(time.Time, error) {})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -29,7 +29,7 @@ func TestKeysTakeTurns(t *testing.T) {
 		lines, free := admit.NewLines(o), false
 		var refused, served []string
 		for name := range strings.FieldsSeq(tt.arrive) {
-			req := core.Request{Model: llama, Key: strings.ToLower(name[:1])}
+			req := admit.Entry{Request: core.Request{Model: llama, Key: strings.ToLower(name[:1])}}
 			if req.Key != name[:1] {
 				req.Class = core.ClassHigh
 			}

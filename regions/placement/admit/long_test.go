@@ -26,9 +26,9 @@ func TestOneKeyCannotFillTheQueueAgainstOthers(t *testing.T) {
 	for body, holds := range map[int64]int{32 << 10: 10_000, 1 << 20: 978} {
 		h := newHall(1, nil)
 		for i := range holds + 1 {
-			h.come(noon, fmt.Sprint(i), core.Request{Key: "job", Memory: body})
+			h.come(noon, fmt.Sprint(i), admit.Entry{Request: core.Request{Key: "job", Memory: body}})
 		}
-		h.come(noon, "chat", core.Request{Key: "user", Memory: body})
+		h.come(noon, "chat", admit.Entry{Request: core.Request{Key: "user", Memory: body}})
 		h.release(noon, 2)
 		h.wantLog(t, fmt.Sprintf("0s %d queue-full, 0s %d queue-crowded, 0s 0 in, 0s chat in", holds, holds-1))
 	}
@@ -36,9 +36,9 @@ func TestOneKeyCannotFillTheQueueAgainstOthers(t *testing.T) {
 
 func TestFewLargeBodiesYieldToManySmallOnes(t *testing.T) {
 	h := newHall(1, func(o *admit.Options) { o.Memory = 1 << 20 })
-	h.come(noon, "large", core.Request{Key: "a", Memory: 800 << 10})
+	h.come(noon, "large", admit.Entry{Request: core.Request{Key: "a", Memory: 800 << 10}})
 	for range 10 {
-		h.come(noon, "small", core.Request{Key: "b"})
+		h.come(noon, "small", admit.Entry{Request: core.Request{Key: "b"}})
 	}
 	h.wantLog(t, "0s large queue-crowded")
 }
@@ -46,7 +46,7 @@ func TestFewLargeBodiesYieldToManySmallOnes(t *testing.T) {
 func TestLowTicketsCountOnlyForTheirClass(t *testing.T) {
 	h, later := newHall(1, nil), noon.Add(20*time.Second)
 	for range 6000 {
-		h.come(noon, "low", core.Request{Class: core.ClassLow})
+		h.come(noon, "low", admit.Entry{Request: core.Request{Class: core.ClassLow}})
 	}
 	for _, class := range []core.Class{core.ClassLow, core.ClassNormal, core.ClassHigh} {
 		var saw []admit.Line
@@ -55,7 +55,7 @@ func TestLowTicketsCountOnlyForTheirClass(t *testing.T) {
 			return admit.Wait
 		}
 		for range 2 {
-			req := core.Request{Model: llama, Class: class, MaxWait: time.Second}
+			req := admit.Entry{Request: core.Request{Model: llama, Class: class, MaxWait: time.Second}}
 			if _, err := h.lines.Offer(later, req, noon.Add(-time.Second), try, nil); err != nil {
 				t.Errorf("%v: %v", class, err)
 			}
@@ -84,7 +84,7 @@ func TestNewestFirst(t *testing.T) {
 			h := newHall(1, func(o *admit.Options) {
 				o.Bound, o.NewestFirst = c.bound, func(core.ModelName) bool { return c.isSet }
 			})
-			special := map[string]core.Request{"other": {Key: "other"}, "retry": {Tried: []core.PodID{"x"}}}
+			special := map[string]admit.Entry{"other": {Request: core.Request{Key: "other"}}, "retry": admit.NewEntry(&core.Query{Tried: []core.PodID{"x"}})}
 			for i, name := range []string{"a", "b", "other", "retry", "c", "d"} {
 				req := special[name]
 				req.Class = c.class
@@ -110,7 +110,7 @@ func BenchmarkLongQueue(b *testing.B) {
 			}
 			offer := func() {
 				sent++
-				req := core.Request{Model: llama, Key: fmt.Sprint(sent % c.keys)}
+				req := admit.Entry{Request: core.Request{Model: llama, Key: fmt.Sprint(sent % c.keys)}}
 				if _, err := lines.Offer(noon, req, noon, try, func(time.Time, error) {}); err != nil {
 					b.Fatal(err)
 				}

@@ -2,8 +2,6 @@ package admit
 
 import (
 	"time"
-
-	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // heldMemory counts the bytes that all queued requests hold, whatever their model and whatever they wait for. It has its own
@@ -12,8 +10,8 @@ import (
 type heldMemory struct{ classes }
 
 // shareOf returns the share in which a request's memory is counted.
-func (h *heldMemory) shareOf(req *core.Request) *share {
-	return h.userOf(req).member(label{name: string(req.Model), awaits: req.Awaits})
+func (h *heldMemory) shareOf(req *Entry) *share {
+	return h.userOf(&req.Request).member(label{name: string(req.Model), awaits: req.Awaits})
 }
 
 func (h *heldMemory) add(now time.Time, t *Ticket) {

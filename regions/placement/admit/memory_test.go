@@ -15,16 +15,16 @@ func TestAllModelsAndResourcesShareTheMemory(t *testing.T) {
 			o := admit.DefaultOptions()
 			o.Memory = 10*each + each/2
 			lines, evicted := admit.NewLines(o), 0
-			offer := func(req core.Request) bool {
+			offer := func(req admit.Entry) bool {
 				req.Memory = each
 				ticket, _ := lines.Offer(noon, req, noon, func(time.Time, admit.Line) admit.Verdict { return admit.Wait }, func(time.Time, error) { evicted++ })
 				return ticket != nil
 			}
 			queued := 0
-			for offer(core.Request{Model: "stuck", Key: "job", Awaits: first}) {
+			for offer(admit.Entry{Request: core.Request{Model: "stuck", Key: "job"}, Awaits: first}) {
 				queued++
 			}
-			if !offer(core.Request{Model: llama, Key: key}) || queued != 10 || evicted != 1 || lines.Memory() > o.Memory {
+			if !offer(admit.Entry{Request: core.Request{Model: llama, Key: key}}) || queued != 10 || evicted != 1 || lines.Memory() > o.Memory {
 				t.Errorf("%d requests wait for a %v; %s evicted %d of them for another model, and %d bytes are held", queued, first, key, evicted, lines.Memory())
 			}
 		}

@@ -41,11 +41,11 @@ func (r rank) compare(other rank) int {
 }
 
 // rankOf returns the rank in this lane of req, which arrived at the time since.
-func (n *lane) rankOf(now time.Time, req *core.Request, since time.Time, o *Options) rank {
+func (n *lane) rankOf(now time.Time, req *Entry, since time.Time, o *Options) rank {
 	if req.Class == core.ClassLow || o.NewestFirst == nil || !o.NewestFirst(req.Model) {
 		return rank{inOrder, since}
 	}
-	if len(req.Tried) > 0 || req.Same != (core.Fingerprint{}) || now.Sub(since) >= standsAfter {
+	if req.isRetry || req.same != (core.Fingerprint{}) || now.Sub(since) >= standsAfter {
 		return rank{returning, since}
 	}
 	if len(n.tickets) > 0 && now.Sub(n.formed) >= standsAfter {

@@ -28,8 +28,8 @@ type Line struct {
 	Ahead    int  // the queued requests that this new request would overtake by taking a slot
 	Overflow bool // the request should spill over; see Options
 	MayHold  bool // the Try may return Hold, to wait for a pod that has the prompt cached
-	Owed     bool // the request is due a slot that another gateway holds; see [core.Request.Owed]
-	Behind   bool // the local slots are for the requests ahead, so this new request can only leave; see [core.Request.MayLeave]
+	Owed     bool // the request is due a slot that another gateway holds; see [core.Query.Owed]
+	Behind   bool // the local slots are for the requests ahead, so this new request can only leave; see [Entry.MayLeave]
 }
 
 // Try attempts to claim a slot for one request. It is not called again after returning [Done]
@@ -124,21 +124,21 @@ func (ls *Lines) keep(m core.ModelName, r core.Resource, l *queue) {
 // For a queued request, end is called at most once: with nil when try returns Done, with [ErrLimited], or with a
 // [*RefusedError] if the request is evicted from the queue. end must not call back into the Lines. The caller handles
 // timeouts and cancellation with [Lines.Withdraw].
-func (ls *Lines) Offer(now time.Time, req core.Request, since time.Time, try Try, end func(now time.Time, err error)) (*Ticket, error) {
+func (ls *Lines) Offer(now time.Time, req Entry, since time.Time, try Try, end func(now time.Time, err error)) (*Ticket, error) {
 	return ls.offer(now, &req, since, try, end)
 }
 
 // offer is like Offer, but takes the request by pointer. It is on the deepest call path of a request, so a copy of the
 // request here would enlarge the stack of every stream's goroutine.
-func (ls *Lines) offer(now time.Time, req *core.Request, since time.Time, try Try, end func(now time.Time, err error)) (*Ticket, error) {
-	l, due := ls.sections[req.Awaits][req.Model], now.Add(ls.opts.waitLimit(req))
+func (ls *Lines) offer(now time.Time, req *Entry, since time.Time, try Try, end func(now time.Time, err error)) (*Ticket, error) {
+	l, due := ls.sections[req.Awaits][req.Model], now.Add(ls.opts.waitLimit(&req.Request))
 	n, line, passing := 0, Line{Overflow: due.Sub(now) < ls.opts.OverflowAbove}, false
 	if l != nil && req.Awaits != core.ForLimit { // other accounts' requests are not ahead of one that waits for its own
-		user := l.classes.userOf(req)
+		user := l.classes.userOf(&req.Request)
 		n = l.classes.position(req.Class, user, user.lane.rankOf(now, req, since, &ls.opts))
 		line, passing = l.view(now, req.Class, due.Sub(now), &ls.opts), l.passing
 	}
-	mayClaim := n == 0 || passing || req.LastResort != nil && l.resorts == 0
+	mayClaim := n == 0 || passing || req.hasLastResort && l.resorts == 0
 	if mayClaim || req.MayLeave {
 		line.Ahead = n
 		line.Behind = !mayClaim
@@ -157,7 +157,7 @@ func (ls *Lines) offer(now time.Time, req *core.Request, since time.Time, try Tr
 	}
 	l.passing = passing
 	wait := l.backlogFor(req.Class).expectedWait(now, n)
-	if isSpilledIn(req) {
+	if isSpilledIn(&req.Request) {
 		// The source region has its own queue and other peers to try, which is quicker than waiting
 		// here.
 		return nil, ls.refuse(Full, wait)
@@ -172,7 +172,7 @@ func (ls *Lines) offer(now time.Time, req *core.Request, since time.Time, try Tr
 		*l.rejected.step(now)++
 		return nil, ls.refuse(Late, wait)
 	}
-	user := l.classes.userOf(req)
+	user := l.classes.userOf(&req.Request)
 	t := &Ticket{
 		queue: l, class: req.Class, user: user, needs: needsOf(req), rank: user.lane.rankOf(now, req, since, &ls.opts),
 		holder: ls.held.shareOf(req), memory: requestMemory + req.Memory, quota: req.Quota,

@@ -44,7 +44,7 @@ func (h *hall) said() []string {
 }
 
 // come offers a request and logs its admission, rejection or deadline.
-func (h *hall) come(now time.Time, name string, req core.Request) *admit.Ticket {
+func (h *hall) come(now time.Time, name string, req admit.Entry) *admit.Ticket {
 	req.Model = llama
 	try := func(time.Time, admit.Line) admit.Verdict {
 		if h.free == 0 {
@@ -80,7 +80,7 @@ func TestQueuesOverTime(t *testing.T) {
 		do   func(h *hall, now time.Time)
 		want string // the joined log
 	}
-	come := func(name string, req core.Request) func(*hall, time.Time) {
+	come := func(name string, req admit.Entry) func(*hall, time.Time) {
 		return func(h *hall, now time.Time) { h.come(now, name, req) }
 	}
 	leave := func(name string) func(*hall, time.Time) {
@@ -91,31 +91,31 @@ func TestQueuesOverTime(t *testing.T) {
 	release := func(n int) func(*hall, time.Time) {
 		return func(h *hall, now time.Time) { h.free += n; h.lines.Free(now, llama) }
 	}
-	high, low := core.Request{Class: core.ClassHigh}, core.Request{Class: core.ClassLow}
+	high, low := admit.Entry{Request: core.Request{Class: core.ClassHigh}}, admit.Entry{Request: core.Request{Class: core.ClassLow}}
 	for name, steps := range map[string][]step{
 		"a request that finds a slot does not wait": {
-			{0, func(h *hall, now time.Time) { h.free = 1; h.come(now, "a", core.Request{}) }, "0s a in"},
-			{0, come("b", core.Request{}), ""},
+			{0, func(h *hall, now time.Time) { h.free = 1; h.come(now, "a", admit.Entry{}) }, "0s a in"},
+			{0, come("b", admit.Entry{}), ""},
 		},
 		"by class, then by arrival": {
 			{0, come("low", low), ""},
-			{time.Second, come("a", core.Request{}), ""},
-			{2 * time.Second, come("b", core.Request{}), ""},
+			{time.Second, come("a", admit.Entry{}), ""},
+			{2 * time.Second, come("b", admit.Entry{}), ""},
 			{3 * time.Second, come("high", high), ""},
 			{4 * time.Second, release(3), "4s high in, 4s a in, 4s b in"},
 			{5 * time.Second, release(1), "5s low in"},
 		},
 		"the line is full, but for a higher class": {
-			{0, come("a", core.Request{}), ""},
-			{0, come("b", core.Request{}), ""},
-			{0, come("c", core.Request{}), "0s c queue-full"},
+			{0, come("a", admit.Entry{}), ""},
+			{0, come("b", admit.Entry{}), ""},
+			{0, come("c", admit.Entry{}), "0s c queue-full"},
 			{time.Second, come("high", high), "1s b queue-crowded"},
 			{2 * time.Second, leave("b"), "2s b queue-crowded"}, // the earlier result is kept
 			{2 * time.Second, release(2), "2s high in, 2s a in"},
 		},
 		"a canceled request leaves the queue": {
-			{0, come("a", core.Request{}), ""},
-			{time.Second, come("b", core.Request{}), ""},
+			{0, come("a", admit.Entry{}), ""},
+			{time.Second, come("b", admit.Entry{}), ""},
 			{2 * time.Second, leave("a"), "2s a queue-timeout"},
 			{2 * time.Second, leave("a"), "2s a queue-timeout"}, // once is enough
 			{3 * time.Second, release(1), "3s b in"},
@@ -145,7 +145,7 @@ func TestFirstTicketStartsPolling(t *testing.T) {
 	if h.lines.Poll(noon, llama, core.ForSlot) {
 		t.Error("an unknown model is to be polled")
 	}
-	if !h.come(noon, "a", core.Request{}).Polls() || h.come(noon, "b", core.Request{}).Polls() {
+	if !h.come(noon, "a", admit.Entry{}).Polls() || h.come(noon, "b", admit.Entry{}).Polls() {
 		t.Error("only the first ticket should poll")
 	}
 	if !h.lines.Poll(noon.Add(50*time.Millisecond), llama, core.ForSlot) {
@@ -158,7 +158,7 @@ func TestFirstTicketStartsPolling(t *testing.T) {
 	if got := strings.Join(h.said(), ", "); got != "100ms a in, 100ms b in" {
 		t.Errorf("poll admitted %q", got)
 	}
-	if !h.come(noon.Add(time.Second), "c", core.Request{}).Polls() {
+	if !h.come(noon.Add(time.Second), "c", admit.Entry{}).Polls() {
 		t.Error("the next ticket does not restart polling")
 	}
 }
@@ -166,14 +166,14 @@ func TestFirstTicketStartsPolling(t *testing.T) {
 func TestOnlyARequestThatMayLeaveIsTriedBehindAQueue(t *testing.T) {
 	for mayLeave, want := range map[bool][]admit.Line{false: nil, true: {{Waiting: 1, Ahead: 1, Behind: true}}} {
 		h := newHall(1, nil)
-		h.come(noon, "first", core.Request{})
+		h.come(noon, "first", admit.Entry{})
 		var tried []admit.Line
 		try := func(_ time.Time, line admit.Line) admit.Verdict {
 			line.MayHold = false
 			tried = append(tried, line)
 			return admit.Wait
 		}
-		ticket, err := h.lines.Offer(noon, core.Request{Model: llama, MayLeave: mayLeave}, noon, try, func(time.Time, error) {})
+		ticket, err := h.lines.Offer(noon, admit.Entry{Request: core.Request{Model: llama}, MayLeave: mayLeave}, noon, try, func(time.Time, error) {})
 		if ticket == nil || !slices.Equal(tried, want) {
 			t.Errorf("may leave %t: tried with %+v, and queued with the error %v; want %+v", mayLeave, tried, err, want)
 		}
@@ -185,7 +185,7 @@ func TestTicketDeadlines(t *testing.T) {
 		0: 30 * time.Second, 2 * time.Second: 2 * time.Second, time.Hour: 10 * time.Minute,
 	} {
 		h := newHall(1, nil)
-		if got := h.come(noon, "a", core.Request{MaxWait: asked}).Due().Sub(noon); got != want {
+		if got := h.come(noon, "a", admit.Entry{Request: core.Request{MaxWait: asked}}).Due().Sub(noon); got != want {
 			t.Errorf("MaxWait %v: due after %v, want %v", asked, got, want)
 		}
 	}
@@ -199,7 +199,7 @@ func TestQueuesAreDeterministic(t *testing.T) {
 		for i := range 3000 {
 			now := noon.Add(time.Duration(i) * 300 * time.Millisecond)
 			name := fmt.Sprint(i)
-			req := core.Request{Class: core.Class(random.IntN(3) - 1), MaxWait: time.Duration(random.IntN(20)) * time.Second, Model: llama}
+			req := admit.Entry{Request: core.Request{Class: core.Class(random.IntN(3) - 1), MaxWait: time.Duration(random.IntN(20)) * time.Second, Model: llama}}
 			tk, err := h.lines.Offer(now, req, now, func(time.Time, admit.Line) admit.Verdict {
 				if h.free == 0 {
 					return admit.Wait
@@ -232,7 +232,7 @@ func TestQueuesAreDeterministic(t *testing.T) {
 func TestAdmissionDoesNotAllocate(t *testing.T) {
 	lines := admit.NewLines(admit.DefaultOptions())
 	try := func(time.Time, admit.Line) admit.Verdict { return admit.Done }
-	req := core.Request{Model: llama}
+	req := admit.Entry{Request: core.Request{Model: llama}}
 	// So that the model is known.
 	tk, _ := lines.Offer(noon, req, noon, func(time.Time, admit.Line) admit.Verdict { return admit.Wait }, nil)
 	_ = lines.Withdraw(noon, tk, admit.Late)

@@ -27,18 +27,18 @@ func newSharedModel(bound int, running string) *sharedModel {
 	o.MaxWait = 1000 * time.Hour
 	m := &sharedModel{Lines: admit.NewLines(o), now: noon}
 	for party := range strings.FieldsSeq(running) {
-		m.Count(m.now, requestOf(party), 1)
+		m.Count(m.now, &requestOf(party).Request, 1)
 	}
 	return m
 }
 
-func requestOf(party string) *core.Request {
+func requestOf(party string) *admit.Entry {
 	key, user, _ := strings.Cut(party, "/")
 	team, key, hasTeam := strings.Cut(key, ":")
 	if !hasTeam {
 		team, key = "", team
 	}
-	req := &core.Request{Model: llama, Team: team, Key: strings.ToLower(key), User: user}
+	req := &admit.Entry{Request: core.Request{Model: llama, Team: team, Key: strings.ToLower(key), User: user}}
 	if req.Key != key {
 		req.Class = core.ClassHigh
 	}
@@ -61,7 +61,7 @@ func (m *sharedModel) ask(parties string) {
 				m.refused = append(m.refused, party)
 			}
 		}
-		m.Count(m.now, requestOf(party), 1)
+		m.Count(m.now, &requestOf(party).Request, 1)
 		_, err := m.Offer(m.now, *requestOf(party), m.now, try, end)
 		end(m.now, err)
 	}
@@ -122,10 +122,10 @@ func TestSharingByKeyIgnoresTeams(t *testing.T) {
 
 func TestIdleKeySavesNoCredit(t *testing.T) {
 	m := newSharedModel(99, "a a a a b")
-	m.Count(m.now, requestOf("b"), -1)
+	m.Count(m.now, &requestOf("b").Request, -1)
 	m.ask("a a a")
 	m.now = m.now.Add(time.Hour)
-	m.Count(m.now, requestOf("a"), -4)
+	m.Count(m.now, &requestOf("a").Request, -4)
 	m.ask("b b b")
 	if got := m.open(4); got != "a b a b" {
 		t.Errorf("served %q", got)
@@ -142,7 +142,7 @@ func TestOnePlaceIsSharedByTime(t *testing.T) {
 		m.ask(key)
 		m.now = m.now.Add(takes[key])
 		held[key] += takes[key]
-		m.Count(m.now, requestOf(key), -1)
+		m.Count(m.now, &requestOf(key).Request, -1)
 	}
 	if (held["long"] - held["short"]).Abs() > time.Minute {
 		t.Errorf("the keys held the place for %v", held)
@@ -165,8 +165,8 @@ func TestWaitInsideAPodIsNoWork(t *testing.T) {
 	} {
 		m := newSharedModel(9, "a a b b b b")
 		m.ask("a b")
-		m.Served(m.now, requestOf("a"), &core.Outcome{Took: took}, 1000)
-		m.Served(m.now, requestOf("b"), &c.out, c.tokens)
+		m.Served(m.now, &requestOf("a").Request, &core.Outcome{Took: took}, 1000)
+		m.Served(m.now, &requestOf("b").Request, &c.out, c.tokens)
 		if got := m.open(1); got != c.want {
 			t.Errorf("%s: served %q, want %q", name, got, c.want)
 		}
@@ -219,9 +219,9 @@ func TestInventedNamesAreForgotten(t *testing.T) {
 	before := heap()
 	for i := range 50_000 {
 		name := fmt.Sprint(i)
-		for _, req := range []*core.Request{requestOf("a/" + name), requestOf(name), {Model: core.ModelName(name)}} {
-			m.Count(m.now, req, 1)
-			m.Count(m.now, req, -1)
+		for _, req := range []*admit.Entry{requestOf("a/" + name), requestOf(name), {Request: core.Request{Model: core.ModelName(name)}}} {
+			m.Count(m.now, &req.Request, 1)
+			m.Count(m.now, &req.Request, -1)
 		}
 	}
 	if grown := heap() - before; grown > 4<<20 || m.open(1) != "a" {

@@ -21,7 +21,7 @@ type Ticket struct {
 	rank      rank
 	memory    int64      // bytes that the request holds
 	quota     core.Quota // may be nil
-	patience  core.Patience
+	patience  Patience
 	timeout   time.Duration // how long the client says that it waits for output, or 0
 	streams   bool
 	enqueued  time.Time // when the request entered the queue
@@ -40,7 +40,7 @@ type Ticket struct {
 // [Ticket.Extend] postpones it.
 func (t *Ticket) Due() time.Time { return t.due }
 
-// Extend postpones the deadline of a queued ticket as far as the request's [core.Patience] allows, which normally means
+// Extend postpones the deadline of a queued ticket as far as the request's [Patience] allows, which normally means
 // while its pods are working. It reports whether the new deadline is in the future, and reports false if the request has no
 // Patience.
 func (t *Ticket) Extend(now time.Time) bool {
@@ -75,10 +75,10 @@ type needs struct {
 	resorts   bool // the request has a last resort
 }
 
-func needsOf(req *core.Request) needs {
-	n := needs{frontend: req.Frontend, same: req.Same, tried: len(req.Tried) > 0 || req.Pods != nil || req.Version != 0, residency: req.Residency}
+func needsOf(req *Entry) needs {
+	n := needs{frontend: req.Frontend, same: req.same, tried: req.isRetry || req.isPinned || req.Version != 0, residency: req.Residency}
 	n.engine = req.Engine
-	if n.resorts = req.LastResort != nil; n.resorts || len(req.Only) > 0 {
+	if n.resorts = req.hasLastResort; n.resorts || len(req.Only) > 0 {
 		n.boundKey = req.Key
 	}
 	return n

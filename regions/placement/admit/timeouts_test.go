@@ -26,15 +26,15 @@ func TestRequestAboutToExpireLetsOthersPass(t *testing.T) {
 	} {
 		lines, now := admit.NewLines(admit.DefaultOptions()), time.Unix(1e9, 0)
 		got, verdict := "", admit.Wait
-		offer := func(label string, req core.Request, age time.Duration) {
+		offer := func(label string, req admit.Entry, age time.Duration) {
 			try := func(time.Time, admit.Line) admit.Verdict { return verdict }
 			_, _ = lines.Offer(now, req, now.Add(-age), try, func(time.Time, error) { got += label + " " })
 		}
-		offer("old", core.Request{Timeout: c.stated}, c.age)
-		offer("next", core.Request{Class: c.nextClass}, 0)
-		lines.Ended(now, new(core.Request), 20*s, 10*s, false)
+		offer("old", admit.Entry{Timeout: c.stated}, c.age)
+		offer("next", admit.Entry{Request: core.Request{Class: c.nextClass}}, 0)
+		lines.Ended(now, &new(admit.Entry).Request, 20*s, 10*s, false)
 		for _, waited := range c.leavers {
-			lines.Ended(now, new(core.Request), waited, 0, true)
+			lines.Ended(now, &new(admit.Entry).Request, waited, 0, true)
 		}
 		verdict = admit.Done
 		if lines.Free(now, ""); got != c.want {

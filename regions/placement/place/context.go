@@ -26,9 +26,9 @@ func (s *Search) noLargerRegions(at Place) []core.RegionID {
 	case !s.mayUsePeers():
 		return nil
 	case at.Pod != nil:
-		return s.Places.Spill.NoLarger(s.begun, s.Request, "")
+		return s.Places.Spill.NoLarger(s.begun, s.Query, "")
 	default:
-		return s.Places.Spill.NoLarger(s.begun, s.Request, at.Region.Region())
+		return s.Places.Spill.NoLarger(s.begun, s.Query, at.Region.Region())
 	}
 }
 
@@ -37,7 +37,7 @@ func (s *Search) noLarger(at Place) []core.PodID {
 	if at.Pod == nil {
 		return nil
 	}
-	req := *s.Request
+	req := *s.Query
 	req.Tried = s.shunned
 	return at.Pod.PodsWithTooSmallContext(&req)
 }

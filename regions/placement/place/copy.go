@@ -4,16 +4,17 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 )
 
-// QueuedCopy returns the request to offer to the queue for a copy. Its original has been admitted, so the copy may wait
+// QueuedCopy returns the entry to offer to the queue for a copy. Its original has been admitted, so the copy may wait
 // even if it comes from another region, and for longer than its client allowed.
-func (s *Search) QueuedCopy(limit time.Duration) core.Request {
-	req := s.local()
-	req.From, req.LastResort, req.MaxWait = "", nil, limit
-	return req
+func (s *Search) QueuedCopy(limit time.Duration) admit.Entry {
+	query := s.local()
+	query.LastResort = nil
+	entry := admit.NewEntry(&query)
+	entry.From, entry.MaxWait = "", limit
+	return entry
 }
 
 // TryCopy implements [admit.Try] for a copy. It accepts the same destinations as [Search.Spare], but releases no lease,

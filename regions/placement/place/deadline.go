@@ -3,14 +3,14 @@ package place
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 )
 
-// Queued returns the request to offer to the queue, with MaxWait reduced to what is left of limit.
+// Queued returns the entry to offer to the queue, with MaxWait reduced to what is left of limit.
 // The first call sets a single deadline for all waits, failed connections and refusals by other
 // regions. After the deadline, a request gets a destination only if one is available immediately.
-func (s *Search) Queued(now time.Time, limit time.Duration) core.Request {
-	req := *s.Request
+func (s *Search) Queued(now time.Time, limit time.Duration) admit.Entry {
+	req := admit.NewEntry(s.Query)
 	if s.deadline.IsZero() {
 		s.deadline, s.limit, s.extended = now.Add(limit), limit, 0
 	} else {
@@ -26,7 +26,7 @@ func (s *Search) Queued(now time.Time, limit time.Duration) core.Request {
 	return req
 }
 
-// patience is a Search as a [core.Patience].
+// patience is a Search as a [admit.Patience].
 type patience Search
 
 // Extend makes the limit count from when the request's pods last worked, within BusyWait. A request that is leaving those

@@ -13,7 +13,7 @@ import (
 func TestOneDeadline(t *testing.T) {
 	const limit = 3 * time.Second
 	others := &elsewhere{room: []core.RegionID{"a", "b", "c", "d"}, knows: []core.ModelName{llama}}
-	s := &place.Search{Places: &place.Places{Pool: podsOf(1), Spill: others}, Request: &core.Request{Model: llama}}
+	s := &place.Search{Places: &place.Places{Pool: podsOf(1), Spill: others}, Query: &core.Query{Request: core.Request{Model: llama}}}
 	for i, want := range []struct {
 		wait  time.Duration
 		found string
@@ -38,7 +38,7 @@ func TestOneDeadline(t *testing.T) {
 func TestRestrictedRequests(t *testing.T) {
 	pods := podsOf(1, "busy", "down", "free")
 	pods.SetChecks(epoch, "down", llama, verdict.Checks{Finding: verdict.NotReady})
-	pods.Claim(epoch, core.Request{Model: llama, Pods: []core.PodID{"busy"}})
+	pods.Claim(epoch, core.Query{Request: core.Request{Model: llama}, Pods: []core.PodID{"busy"}})
 	for _, c := range []struct {
 		pod     core.PodID
 		adapter core.ModelName
@@ -47,8 +47,8 @@ func TestRestrictedRequests(t *testing.T) {
 		{"busy", "", "pass"}, {"down", "", "pinned-pod-out"}, {"removed", "", "pinned-pod-out"}, {"down", "sql", "region eu"}, {"free", "", "pod free"},
 	} {
 		s := &place.Search{
-			Places:  &place.Places{Pool: pods, Spill: &elsewhere{room: []core.RegionID{"eu"}}, Guests: new(place.Guests)},
-			Request: &core.Request{Model: llama, Pods: []core.PodID{c.pod}, Adapter: c.adapter},
+			Places: &place.Places{Pool: pods, Spill: &elsewhere{room: []core.RegionID{"eu"}}, Guests: new(place.Guests)},
+			Query:  &core.Query{Request: core.Request{Model: llama, Adapter: c.adapter}, Pods: []core.PodID{c.pod}},
 		}
 		if got := word(s.Try(epoch, admit.Line{Overflow: true}), s); got != c.want {
 			t.Errorf("%+v: got %s", c, got)
@@ -61,7 +61,7 @@ func TestScaleFromZeroWaits(t *testing.T) {
 	starting.SetChecks(epoch, "a", llama, verdict.Checks{Finding: verdict.NotReady})
 	empty.SetPods(epoch, nil)
 	for _, p := range []place.Pool{starting, empty} {
-		s := &place.Search{Places: &place.Places{Pool: p}, Request: &core.Request{Model: llama, Frontend: core.OpenAI}}
+		s := &place.Search{Places: &place.Places{Pool: p}, Query: &core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI}}}
 		if got := word(s.Try(epoch, admit.Line{}), s); got != "pass" || s.Futile() {
 			t.Errorf("got %s, want it to wait", got)
 		}

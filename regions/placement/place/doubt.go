@@ -23,8 +23,8 @@ func (s *Search) Shun(at Place) {
 func (s *Search) shunPods(pods ...core.PodID) { s.shunned = slices.Concat(pods, s.shunned) }
 
 // local returns the request to offer to the local pods.
-func (s *Search) local() core.Request {
-	req := *s.Request
+func (s *Search) local() core.Query {
+	req := *s.Query
 	if s.shunned != nil {
 		req.Tried = slices.Concat(req.Tried, s.shunned)
 	}
@@ -35,8 +35,8 @@ func (s *Search) local() core.Request {
 }
 
 // Fork returns the search for req, which is a copy of the request.
-func (s *Search) Fork(req *core.Request) Search {
-	return Search{Places: s.Places, Request: req, shunned: s.shunned}
+func (s *Search) Fork(req *core.Query) Search {
+	return Search{Places: s.Places, Query: req, shunned: s.shunned}
 }
 
 // Spare claims a free slot at a destination that is under no suspicion, without waiting. It keeps within the spillover
@@ -79,7 +79,7 @@ func (s *Search) claimWorkingPod(now time.Time) bool {
 // and no pod works. That pod may just be busy, and would then serve a direct client. A request that has set its own wait
 // prefers the refusal.
 func (s *Search) claimSilentPod(now time.Time) bool {
-	lastMoment := s.Request.MaxWait == 0 && !s.deadline.IsZero() && s.deadline.Sub(now) <= lastChance
+	lastMoment := s.Query.MaxWait == 0 && !s.deadline.IsZero() && s.deadline.Sub(now) <= lastChance
 	if !lastMoment || s.podsWork(now) {
 		return false
 	}

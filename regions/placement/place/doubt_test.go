@@ -18,7 +18,7 @@ func TestSpareLeavesOnlyLocalSlotsToTheQueue(t *testing.T) {
 		{true, nil, ""},
 	} {
 		places := &place.Places{Pool: podsOf(1, "a"), Spill: &elsewhere{room: c.room}, Guests: new(place.Guests)}
-		search := place.Search{Places: places, Request: &core.Request{Model: llama}}
+		search := place.Search{Places: places, Query: &core.Query{Request: core.Request{Model: llama}}}
 		got := ""
 		if to := search.Spare(epoch, c.queued); !to.None() {
 			got = to.String()
@@ -33,7 +33,7 @@ func TestSpareExceedsBudgetsOnlyWhenLeavingAnotherRegion(t *testing.T) {
 	for _, stalled := range []bool{false, true} {
 		peers := &elsewhere{room: []core.RegionID{"ap"}}
 		places := &place.Places{Pool: podsOf(1, "a"), Spill: peers, Guests: new(place.Guests)}
-		search := place.Search{Places: places, Request: &core.Request{Model: llama}}
+		search := place.Search{Places: places, Query: &core.Query{Request: core.Request{Model: llama}}}
 		if first := search.Spare(epoch, true); stalled {
 			search.Shun(first)
 		} else {

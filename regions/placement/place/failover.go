@@ -26,17 +26,17 @@ type failover struct {
 
 // mayLeave reports whether the request may go to another region because of failures here.
 func (s *Search) mayLeave() bool {
-	return s.mayUsePeers() && !s.Places.Basic && !s.Request.Aside
+	return s.mayUsePeers() && !s.Places.Basic && !s.Query.Aside
 }
 
 // podsWork reports whether a local pod evidently serves the request's model.
 func (s *Search) podsWork(now time.Time) bool {
-	return s.Places.Basic || s.Places.Pool.RespondedRecently(now, s.Request.Model)
+	return s.Places.Basic || s.Places.Pool.RespondedRecently(now, s.Query.Model)
 }
 
 // podsFail reports whether none does, and the pool sends the model's requests elsewhere.
 func (s *Search) podsFail(now time.Time) bool {
-	return !s.podsWork(now) && s.Places.Pool.ShouldDivert(now, s.Request.Model)
+	return !s.podsWork(now) && s.Places.Pool.ShouldDivert(now, s.Query.Model)
 }
 
 // lastChance is how long before its deadline a request stops waiting for another region, and tries a failing pod.
@@ -50,7 +50,7 @@ const peerPatience = 5 * time.Second
 // the search should go on with the local pods.
 func (s *Search) divert(now time.Time) (verdict admit.Verdict, decided bool) {
 	emptying := s.Places.Emptying != nil && s.Places.Emptying.Load()
-	if !s.mayLeave() || !s.leaves && !emptying && !s.Places.Pool.ShouldDivert(now, s.Request.Model) {
+	if !s.mayLeave() || !s.leaves && !emptying && !s.Places.Pool.ShouldDivert(now, s.Query.Model) {
 		return admit.Pass, false
 	}
 	working := s.podsWork(now) && !now.Before(s.awaitsPeerUntil)
@@ -70,7 +70,7 @@ func (s *Search) divert(now time.Time) (verdict admit.Verdict, decided bool) {
 // sendsBack reports whether a request from another region should return there: it has stalled here, or no local pod
 // works while another region does. Without a director, its region can take 30 s to learn that.
 func (s *Search) sendsBack(now time.Time) bool {
-	req := s.Request
+	req := s.Query
 	if s.leaves || req.Aside || pool.Pinned(*req) {
 		return s.leaves
 	}
@@ -111,7 +111,7 @@ func (s *Search) AfterError(now time.Time, failed Place, first bool) (to Place, 
 // awaitPeer makes the request wait for a full region if the model is failing here, since its error is then probably
 // not its own. It reports whether it did.
 func (s *Search) awaitPeer(now time.Time) bool {
-	if s.Expired(now) || !s.CanSpill(now) || !s.Places.Pool.ShouldDivert(now, s.Request.Model) {
+	if s.Expired(now) || !s.CanSpill(now) || !s.Places.Pool.ShouldDivert(now, s.Query.Model) {
 		return false
 	}
 	s.leaves = true
@@ -135,9 +135,9 @@ func (s *Search) AfterRefusal(now time.Time, refused Place) Place {
 
 // CanMove reports whether an unpinned request on a stalled pod has somewhere else to go. hasOtherPod means that another
 // local pod could serve it, and begun that the client has received output. It is safe for concurrent use.
-func (p *Places) CanMove(now time.Time, req core.Request, hasOtherPod, begun bool) bool {
+func (p *Places) CanMove(now time.Time, req core.Query, hasOtherPod, begun bool) bool {
 	// A request from another region can be handed back to it, unless the response has begun.
-	mayLeave := !isSpilledIn(&req) || !begun
+	mayLeave := !isSpilledIn(&req.Request) || !begun
 	if hasOtherPod {
 		return true
 	}
@@ -155,7 +155,7 @@ func (s *Search) Stalled(now time.Time, begun bool) {
 }
 
 // Leave makes the request prefer another region, or return to the one that it came from unless its response has begun.
-func (s *Search) Leave(begun bool) { s.leaves = !isSpilledIn(s.Request) || !begun }
+func (s *Search) Leave(begun bool) { s.leaves = !isSpilledIn(&s.Query.Request) || !begun }
 
 // Failed records that the request failed at a destination that had received it. output means that the response
 // had begun.
@@ -183,7 +183,7 @@ func (s *Search) Served(now time.Time, at Place) {
 		s.failedOn = nil // a response that was resumed in this region is no failure of the region
 	}
 	if at.Pod != nil && s.failedOn == nil && !s.served {
-		at.Pod.RecordResult(now, s.Request, pool.Served)
+		at.Pod.RecordResult(now, &s.Query.Request, pool.Served)
 	}
 	s.served = true
 	s.End(now)
@@ -192,7 +192,7 @@ func (s *Search) Served(now time.Time, at Place) {
 // End records the failure that the request ended with, if any. Call it when the request is over.
 func (s *Search) End(now time.Time) {
 	if s.failedOn != nil {
-		s.failedOn.RecordResult(now, s.Request, s.result)
+		s.failedOn.RecordResult(now, &s.Query.Request, s.result)
 		s.failedOn = nil
 	}
 }

@@ -25,7 +25,7 @@ type judgedPeers struct {
 	working bool
 }
 
-func (p *judgedPeers) HasWorkingTarget(time.Time, core.Request) bool { return p.working }
+func (p *judgedPeers) HasWorkingTarget(time.Time, core.Query) bool { return p.working }
 
 func TestSilentRegionSendsGuestsBack(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -38,7 +38,7 @@ func TestSilentRegionSendsGuestsBack(t *testing.T) {
 		"idle":              {peerWorks: true, want: "pod a"},
 	} {
 		places := &place.Places{Pool: judgedPods{podsOf(1, "a"), c.diverts, c.working}, Spill: &judgedPeers{working: c.peerWorks}}
-		s := &place.Search{Places: places, Request: &core.Request{Model: llama, From: "ap"}}
+		s := &place.Search{Places: places, Query: &core.Query{Request: core.Request{Model: llama, From: "ap"}}}
 		if got := word(s.Try(epoch, admit.Line{}), s); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
 		}
@@ -49,9 +49,9 @@ func TestErrorWaitsForAFullPeerOnlyIfTheModelIsFailing(t *testing.T) {
 	for _, failing := range []bool{false, true} {
 		pods := judgedPods{podsOf(2, "a"), failing, true}
 		places := &place.Places{Pool: pods, Spill: &elsewhere{knows: []core.ModelName{llama}}, Guests: &place.Guests{}}
-		s := &place.Search{Places: places, Request: &core.Request{Model: llama}}
+		s := &place.Search{Places: places, Query: &core.Query{Request: core.Request{Model: llama}}}
 		s.Queued(epoch, 30*time.Second)
-		lease, _ := pods.Claim(epoch, *s.Request)
+		lease, _ := pods.Claim(epoch, *s.Query)
 		if _, retry := s.AfterError(epoch, place.Place{Pod: lease}, true); retry != failing {
 			t.Fatalf("failing: %t; retried: %t", failing, retry)
 		}

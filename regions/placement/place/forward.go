@@ -40,7 +40,7 @@ func (s *Search) spillOrForward(now time.Time, refusal pool.Refusal) bool {
 	if hasPods || s.Places.Basic {
 		return s.spill(now, refusal != pool.Full, reasonOf(refusal))
 	}
-	lease, ok := s.Places.Spill.Forward(now, *s.Request)
+	lease, ok := s.Places.Spill.Forward(now, *s.Query)
 	if ok {
 		s.forwarded = now
 		s.leased(now, lease, soonest.NoLocalPod)
@@ -62,7 +62,7 @@ func reasonOf(refusal pool.Refusal) soonest.Reason {
 
 // askLastCopy leases a region that is no spillover target, such as a drained one, if no other can serve the request.
 // That region refuses it unless a slot is free.
-func (s *Search) askLastCopy(now time.Time, req core.Request) (SpillLease, bool) {
+func (s *Search) askLastCopy(now time.Time, req core.Query) (SpillLease, bool) {
 	if s.hasLocalPods() || s.CanSpill(now) {
 		return nil, false
 	}
@@ -84,20 +84,20 @@ func (s *Search) returned(now time.Time) {
 
 // expectsRegion reports whether a request without local pods waits for a region that will take it.
 func (s *Search) expectsRegion(now time.Time) bool {
-	return s.Places.Spill != nil && !isSpilledIn(s.Request) && s.Podless() && s.Places.Spill.Expects(now, *s.Request)
+	return s.Places.Spill != nil && !isSpilledIn(&s.Query.Request) && s.Podless() && s.Places.Spill.Expects(now, *s.Query)
 }
 
 func (s *Search) mayQueueHere() bool { return !s.staysUntil.IsZero() }
 
 // handsBack reports whether a request from another region, which the pool has refused, returns there instead of waiting.
 func (s *Search) handsBack(now time.Time, refusal pool.Refusal) bool {
-	req := s.Request
+	req := s.Query
 	switch {
 	case !s.mayQueueHere(), s.Places.Spill == nil, refusal == pool.UnknownModel, refusal == pool.NoPort:
 		return true
 	case refusal != pool.Full:
 		return s.Places.Spill.HasTarget(now, *req)
-	case HasState(req), IsDuplex(req), req.Same != core.Fingerprint{}:
+	case HasState(&req.Request), IsDuplex(&req.Request), req.Same != core.Fingerprint{}:
 		return false
 	default:
 		return !now.Before(s.staysUntil) && s.Places.Spill.HasRoom(now, *req)

@@ -52,9 +52,9 @@ type elsewhere struct {
 
 func (e *elsewhere) Knows(m core.ModelName) bool { return slices.Contains(e.knows, m) }
 
-func (e *elsewhere) HasTarget(_ time.Time, req core.Request) bool { return e.Knows(req.Model) }
+func (e *elsewhere) HasTarget(_ time.Time, req core.Query) bool { return e.Knows(req.Model) }
 
-func (e *elsewhere) Spill(_ time.Time, req core.Request, must bool) (place.SpillLease, bool) {
+func (e *elsewhere) Spill(_ time.Time, req core.Query, must bool) (place.SpillLease, bool) {
 	e.must = append(e.must, must)
 	if len(e.room) == 0 || slices.Contains(req.Not, e.room[0]) {
 		return nil, false
@@ -64,7 +64,7 @@ func (e *elsewhere) Spill(_ time.Time, req core.Request, must bool) (place.Spill
 	return to, true
 }
 
-func (e *elsewhere) Forward(now time.Time, req core.Request) (*place.QueueLease, bool) {
+func (e *elsewhere) Forward(now time.Time, req core.Query) (*place.QueueLease, bool) {
 	lease, ok := e.Spill(now, req, true)
 	return &place.QueueLease{SpillLease: lease}, ok
 }
@@ -106,7 +106,7 @@ func TestSingleAttempt(t *testing.T) {
 		slots int // of the only pod; without one 0
 		busy  bool
 		spill func() place.Spiller
-		req   core.Request
+		req   core.Query
 		line  admit.Line
 		guest core.RegionID // source of a running spilled-in request
 		want  string
@@ -117,32 +117,32 @@ func TestSingleAttempt(t *testing.T) {
 		"a busy pod, a long line":           {slots: 1, busy: true, spill: there(llama), line: long, want: "region eu", known: true},
 		"likewise, but that sends here":     {slots: 1, busy: true, spill: there(llama), line: long, guest: "eu", want: "wait", known: true},
 		"likewise, and another does":        {slots: 1, busy: true, spill: there(llama), line: long, guest: "ap", want: "region eu", known: true},
-		"no pod, and that sends here":       {slots: 1, spill: there(llama), req: core.Request{Frontend: core.GRPC}, guest: "eu", want: "region eu", known: true},
+		"no pod, and that sends here":       {slots: 1, spill: there(llama), req: core.Query{Request: core.Request{Frontend: core.GRPC}}, guest: "eu", want: "region eu", known: true},
 		"likewise, and no region has room":  {slots: 1, busy: true, spill: full, line: long, want: "wait", known: true},
-		"a busy pod, and one had failed":    {slots: 1, busy: true, spill: none, req: core.Request{Tried: []core.PodID{"z"}}, want: "pass", known: true},
-		"a guest's pod":                     {slots: 1, spill: there(llama), req: core.Request{From: "ap"}, want: "pod a", known: true},
-		"a guest, a busy pod":               {slots: 1, busy: true, spill: there(llama), req: core.Request{From: "ap"}, line: long, want: "full", known: true},
-		"a guest, no pod for it":            {slots: 1, spill: there(llama), req: core.Request{From: "ap", Frontend: core.GRPC}, want: "no-port", known: true},
-		"no pod for it":                     {slots: 1, spill: there(llama), req: core.Request{Frontend: core.GRPC}, want: "region eu", known: true},
-		"no pod for it, no region has room": {slots: 1, spill: full, req: core.Request{Frontend: core.GRPC}, want: "pass", known: true},
-		"no pod for it anywhere":            {slots: 1, spill: func() place.Spiller { return nil }, req: core.Request{Frontend: core.GRPC}, want: "no-port", known: true},
+		"a busy pod, and one had failed":    {slots: 1, busy: true, spill: none, req: core.Query{Tried: []core.PodID{"z"}}, want: "pass", known: true},
+		"a guest's pod":                     {slots: 1, spill: there(llama), req: core.Query{Request: core.Request{From: "ap"}}, want: "pod a", known: true},
+		"a guest, a busy pod":               {slots: 1, busy: true, spill: there(llama), req: core.Query{Request: core.Request{From: "ap"}}, line: long, want: "full", known: true},
+		"a guest, no pod for it":            {slots: 1, spill: there(llama), req: core.Query{Request: core.Request{From: "ap", Frontend: core.GRPC}}, want: "no-port", known: true},
+		"no pod for it":                     {slots: 1, spill: there(llama), req: core.Query{Request: core.Request{Frontend: core.GRPC}}, want: "region eu", known: true},
+		"no pod for it, no region has room": {slots: 1, spill: full, req: core.Query{Request: core.Request{Frontend: core.GRPC}}, want: "pass", known: true},
+		"no pod for it anywhere":            {slots: 1, spill: func() place.Spiller { return nil }, req: core.Query{Request: core.Request{Frontend: core.GRPC}}, want: "no-port", known: true},
 		"unknown":                           {spill: none, want: "unknown-model"},
 		"unknown there, too":                {spill: func() place.Spiller { return &elsewhere{} }, want: "unknown-model"},
-		"a guest of an unknown one":         {spill: there(), req: core.Request{From: "ap"}, want: "unknown-model"},
-		"a guest of one known there":        {spill: there(llama), req: core.Request{From: "ap"}, want: "no-pod"},
+		"a guest of an unknown one":         {spill: there(), req: core.Query{Request: core.Request{From: "ap"}}, want: "unknown-model"},
+		"a guest of one known there":        {spill: there(llama), req: core.Query{Request: core.Request{From: "ap"}}, want: "no-pod"},
 		"unknown here":                      {spill: there(llama), want: "region eu", known: true},
 		"unknown here, no room there":       {spill: full, want: "pass"},
 	} {
 		pods := podsOf(c.slots, []core.PodID{"a"}[:min(c.slots, 1)]...)
 		if c.busy {
-			pods.Claim(epoch, core.Request{Model: llama})
+			pods.Claim(epoch, core.Query{Request: core.Request{Model: llama}})
 		}
 		guests := &place.Guests{}
 		if c.guest != "" {
 			guests.Count(epoch, &core.Request{Model: llama, From: c.guest}, 1)
 		}
 		c.req.Model = llama
-		s := place.Search{Places: &place.Places{Pool: pods, Spill: c.spill(), Guests: guests}, Request: &c.req, Rest: time.Second}
+		s := place.Search{Places: &place.Places{Pool: pods, Spill: c.spill(), Guests: guests}, Query: &c.req, Rest: time.Second}
 		s.Begin(epoch)
 		if got := word(s.Try(epoch, c.line), &s); got != c.want || s.Known() != c.known {
 			t.Errorf("%s: %s, known %v, want %s, %v", what, got, s.Known(), c.want, c.known)
@@ -190,13 +190,13 @@ func TestARequestOverTime(t *testing.T) {
 		}},
 	} {
 		t.Run(what, func(t *testing.T) {
-			req := core.Request{Model: llama}
+			req := core.Query{Request: core.Request{Model: llama}}
 			if c.same {
 				req.Same = core.Fingerprint{Version: 7}
 			}
 			s := place.Search{
-				Places:  &place.Places{Pool: podsOf(8, c.pods...), Spill: &elsewhere{room: c.room, knows: []core.ModelName{llama}}, Guests: &place.Guests{}},
-				Request: &req, Rest: time.Second,
+				Places: &place.Places{Pool: podsOf(8, c.pods...), Spill: &elsewhere{room: c.room, knows: []core.ModelName{llama}}, Guests: &place.Guests{}},
+				Query:  &req, Rest: time.Second,
 			}
 			s.Begin(at(0))
 			for _, step := range c.steps {
@@ -229,8 +229,8 @@ func TestARequestOverTime(t *testing.T) {
 func TestSpillIsForcedWithoutLocalPods(t *testing.T) {
 	there := &elsewhere{knows: []core.ModelName{llama}}
 	pods := podsOf(1, "a")
-	s := place.Search{Places: &place.Places{Pool: pods, Spill: there, Guests: &place.Guests{}}, Request: &core.Request{Model: llama}}
-	pods.Claim(epoch, *s.Request)
+	s := place.Search{Places: &place.Places{Pool: pods, Spill: there, Guests: &place.Guests{}}, Query: &core.Query{Request: core.Request{Model: llama}}}
+	pods.Claim(epoch, *s.Query)
 	s.Begin(epoch)
 	if s.Podless() {
 		t.Error("no pod, though there was no try and one is busy")
@@ -275,13 +275,13 @@ func TestSpilledInRequestsOverTime(t *testing.T) {
 }
 
 func TestQueuedRequestKeepsTryingOtherRegions(t *testing.T) {
-	req := core.Request{Model: llama}
+	req := core.Query{Request: core.Request{Model: llama}}
 	pods := podsOf(1, "a")
 	if _, refusal := pods.Claim(at(0), req); refusal != pool.Claimed {
 		t.Fatal(refusal)
 	}
 	peers := &elsewhere{room: []core.RegionID{"eu", "ap", "us"}, knows: []core.ModelName{llama}}
-	s := place.Search{Places: &place.Places{Pool: pods, Spill: peers, Guests: &place.Guests{}}, Request: &req}
+	s := place.Search{Places: &place.Places{Pool: pods, Spill: peers, Guests: &place.Guests{}}, Query: &req}
 	for _, step := range []struct {
 		ms       int
 		overflow bool

@@ -15,20 +15,20 @@ type unlabelled struct {
 	open bool
 }
 
-func (u *unlabelled) Spill(_ time.Time, req core.Request, _ bool) (place.SpillLease, bool) {
+func (u *unlabelled) Spill(_ time.Time, req core.Query, _ bool) (place.SpillLease, bool) {
 	return region("us"), u.open && req.Residency == "" && len(req.Only) == 0
 }
 
 func TestRestrictedRequestDoesNotKeepOthersFromSpillingOver(t *testing.T) {
-	for _, first := range []core.Request{{Model: llama, Residency: "eu"}, {Model: llama, Key: "bound", Only: []core.RegionID{"eu"}}} {
+	for _, first := range []core.Query{{Request: core.Request{Model: llama, Residency: "eu"}}, {Request: core.Request{Model: llama, Key: "bound", Only: []core.RegionID{"eu"}}}} {
 		peer := new(unlabelled)
 		places := &place.Places{Pool: podsOf(1, "a"), Spill: peer, Guests: new(place.Guests)}
-		places.Pool.Claim(epoch, core.Request{Model: llama})
+		places.Pool.Claim(epoch, core.Query{Request: core.Request{Model: llama}})
 		queues := admit.NewLines(admit.DefaultOptions())
 		var last *place.Search
-		for i, req := range []core.Request{first, {Model: llama, Key: first.Key}} {
-			last = &place.Search{Places: places, Request: &req}
-			if _, err := queues.Offer(at(i), req, at(i), last.Try, func(time.Time, error) {}); err != nil {
+		for i, req := range []core.Query{first, {Request: core.Request{Model: llama, Key: first.Key}}} {
+			last = &place.Search{Places: places, Query: &req}
+			if _, err := queues.Offer(at(i), admit.NewEntry(&req), at(i), last.Try, func(time.Time, error) {}); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -12,7 +12,7 @@ import (
 // resort ends the search if the request's [core.LastResort] has room. Before it claims that, it returns each spillover
 // target once, whatever its budget: a budget is a share of the slots that were free a moment ago.
 func (s *Search) resort(now time.Time) (done bool) {
-	last := s.Request.LastResort
+	last := s.Query.LastResort
 	if last == nil {
 		return false
 	}
@@ -29,7 +29,7 @@ func (s *Search) resort(now time.Time) (done bool) {
 }
 
 func (s *Search) claimResort(now time.Time) bool {
-	s.resorted = s.Request.LastResort.Claim(now)
+	s.resorted = s.Query.LastResort.Claim(now)
 	if s.resorted {
 		s.refusal = pool.NoPod
 	}
@@ -37,7 +37,7 @@ func (s *Search) claimResort(now time.Time) bool {
 }
 
 func (s *Search) askNextRegion(now time.Time) bool {
-	req := *s.Request
+	req := *s.Query
 	req.Not = slices.Concat(req.Not, s.asked)
 	lease, ok := s.Places.Spill.Spill(now, req, true)
 	if !ok {

@@ -26,7 +26,7 @@ type overBudget struct {
 	ids []string
 }
 
-func (o overBudget) Spill(_ time.Time, req core.Request, must bool) (place.SpillLease, bool) {
+func (o overBudget) Spill(_ time.Time, req core.Query, must bool) (place.SpillLease, bool) {
 	for _, id := range o.ids {
 		if must && !slices.Contains(req.Not, core.RegionID(id)) {
 			return region(id), true
@@ -38,8 +38,8 @@ func (o overBudget) Spill(_ time.Time, req core.Request, must bool) (place.Spill
 func TestEveryRegionIsAskedBeforeTheLastResort(t *testing.T) {
 	free := room(1)
 	places := &place.Places{Pool: podsOf(1, "a"), Spill: overBudget{ids: []string{"x", "y", "z"}}, Guests: new(place.Guests)}
-	places.Pool.Claim(epoch, core.Request{Model: llama})
-	s := &place.Search{Places: places, Request: &core.Request{Model: llama, LastResort: &free}}
+	places.Pool.Claim(epoch, core.Query{Request: core.Request{Model: llama}})
+	s := &place.Search{Places: places, Query: &core.Query{Request: core.Request{Model: llama}, LastResort: &free}}
 	if s.Try(epoch, admit.Line{}) == admit.Done {
 		t.Fatal("the request left a short queue")
 	}
@@ -56,11 +56,11 @@ func TestEveryRegionIsAskedBeforeTheLastResort(t *testing.T) {
 func TestLastResortIsReachedPastOtherRequestsInOrder(t *testing.T) {
 	free := room(0)
 	places := &place.Places{Pool: podsOf(1, "a"), Guests: new(place.Guests)}
-	places.Pool.Claim(epoch, core.Request{Model: llama})
+	places.Pool.Claim(epoch, core.Query{Request: core.Request{Model: llama}})
 	queues := admit.NewLines(admit.DefaultOptions())
 	offer := func(ms int, last core.LastResort) *place.Search {
-		s := &place.Search{Places: places, Request: &core.Request{Model: llama, LastResort: last}}
-		if _, err := queues.Offer(at(ms), *s.Request, at(ms), s.Try, func(time.Time, error) {}); err != nil {
+		s := &place.Search{Places: places, Query: &core.Query{Request: core.Request{Model: llama}, LastResort: last}}
+		if _, err := queues.Offer(at(ms), admit.NewEntry(s.Query), at(ms), s.Try, func(time.Time, error) {}); err != nil {
 			t.Fatal(err)
 		}
 		return s
@@ -81,16 +81,16 @@ func TestLastResortIsReachedWhenAQuickQueueStops(t *testing.T) {
 	for ms := range 10 {
 		verdict := admit.Wait
 		try := func(time.Time, admit.Line) admit.Verdict { return verdict }
-		if _, err := queues.Offer(at(ms), core.Request{Model: llama}, at(ms), try, func(time.Time, error) {}); err != nil {
+		if _, err := queues.Offer(at(ms), admit.Entry{Request: core.Request{Model: llama}}, at(ms), try, func(time.Time, error) {}); err != nil {
 			t.Fatal(err)
 		}
 		verdict = admit.Done
 		queues.Free(at(ms+1), llama)
 	}
 	free := room(1)
-	s := &place.Search{Places: &place.Places{Pool: podsOf(1, "a")}, Request: &core.Request{Model: llama, LastResort: &free}}
-	s.Places.Pool.Claim(epoch, core.Request{Model: llama})
-	if _, err := queues.Offer(at(20), *s.Request, at(20), s.Try, func(time.Time, error) {}); err != nil || s.Resorted() {
+	s := &place.Search{Places: &place.Places{Pool: podsOf(1, "a")}, Query: &core.Query{Request: core.Request{Model: llama}, LastResort: &free}}
+	s.Places.Pool.Claim(epoch, core.Query{Request: core.Request{Model: llama}})
+	if _, err := queues.Offer(at(20), admit.NewEntry(s.Query), at(20), s.Try, func(time.Time, error) {}); err != nil || s.Resorted() {
 		t.Fatalf("the request did not queue: %v", err)
 	}
 	if queues.Poll(at(600), llama, core.ForSlot); !s.Resorted() {

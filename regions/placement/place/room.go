@@ -17,7 +17,7 @@ import (
 // Announce reports whether the request needs room in a cache; call it after [Search.Begin]. If so, queue it for [core.ForCache] with
 // [Search.TryRoom]. Go on with [Search.Try] unless that has found a destination or a last resort, and call [Search.Conclude] in any case.
 func (s *Search) Announce(now time.Time) bool {
-	return conversations.Counts(s.Request) && s.announce(now)
+	return conversations.Counts(&s.Query.Request) && s.announce(now)
 }
 
 func (s *Search) announce(now time.Time) bool {
@@ -29,8 +29,8 @@ func (s *Search) announce(now time.Time) bool {
 		req.From = ""
 	}
 	s.announced = cmp.Or(s.announced, now)
-	s.Request.Announced = s.Places.Pool.AnnounceTurn(now, req)
-	return s.Request.Announced != 0
+	s.Query.Announced = s.Places.Pool.AnnounceTurn(now, req)
+	return s.Query.Announced != 0
 }
 
 // TryRoom implements [admit.Try]. It returns Done once the request has room here, or has a destination elsewhere.
@@ -71,8 +71,8 @@ func (s *Search) mustLeave(now time.Time) bool {
 	if s.Places.Emptying != nil && s.Places.Emptying.Load() {
 		return true
 	}
-	areOut := s.podsFail(now) || !s.Places.Pool.HasPodInRotation(s.Request.Model)
-	return areOut && s.Places.hasTarget(now, s.Request)
+	areOut := s.podsFail(now) || !s.Places.Pool.HasPodInRotation(s.Query.Model)
+	return areOut && s.Places.hasTarget(now, s.Query)
 }
 
 // Conclude ends what [Search.Announce] has begun.
@@ -81,12 +81,12 @@ func (s *Search) Conclude(now time.Time) {
 	if s.found.Region != nil {
 		movedTo = s.found.Region.Region()
 	}
-	s.Places.Pool.ConcludeTurn(now, s.Request, movedTo)
-	s.Request.Announced = 0
+	s.Places.Pool.ConcludeTurn(now, s.Query, movedTo)
+	s.Query.Announced = 0
 }
 
 func (s *Search) advice(now time.Time) conversations.Advice {
-	req := s.Request
+	req := s.Query
 	var targets []conversations.Target
 	if s.mayChooseRegion() {
 		targets = s.Places.Spill.Rooms(now, req)
@@ -98,8 +98,8 @@ func (s *Search) advice(now time.Time) conversations.Advice {
 // one, and those that the caches rule out.
 func (s *Search) avoided(now time.Time) []core.RegionID {
 	var ruledOut []core.RegionID
-	if s.Request.Announced != 0 {
+	if s.Query.Announced != 0 {
 		ruledOut = s.advice(now).Avoided
 	}
-	return slices.Concat(s.Request.Not, s.Places.Guests.From(now, s.Request.Model), ruledOut)
+	return slices.Concat(s.Query.Not, s.Places.Guests.From(now, s.Query.Model), ruledOut)
 }

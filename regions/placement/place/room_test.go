@@ -17,7 +17,7 @@ import (
 // roomyElsewhere is a Spiller whose region eu has empty caches.
 type roomyElsewhere struct{ *comparedPeer }
 
-func (*roomyElsewhere) Rooms(time.Time, *core.Request) []conversations.Target {
+func (*roomyElsewhere) Rooms(time.Time, *core.Query) []conversations.Target {
 	return []conversations.Target{{Region: "eu", CacheTokens: 1e6}}
 }
 
@@ -41,7 +41,7 @@ func TestConversationWithoutRoomMovesAndStays(t *testing.T) {
 		{"b", 310, "pod a", 11 * time.Second}, // eu has no slot left
 		{"b", 330, "pod a", 0},
 	} {
-		s := &place.Search{Places: places, Request: longPrompt(turn.conversation, i)}
+		s := &place.Search{Places: places, Query: longPrompt(turn.conversation, i)}
 		arrived := at(1000 * turn.second)
 		now := arrived
 		s.Begin(now)
@@ -71,7 +71,7 @@ func TestOutageEndsAWaitForRoomOnlyIfARegionCanServe(t *testing.T) {
 	pods.SetFacts(epoch, "a", llama, core.Facts{CacheTokens: 150_000, At: epoch})
 	pods.Claim(epoch, *longPrompt("a", 0))
 	peers := &elsewhere{knows: []core.ModelName{llama}}
-	s := &place.Search{Places: &place.Places{Pool: pods, Spill: peers}, Request: longPrompt("b", 0)}
+	s := &place.Search{Places: &place.Places{Pool: pods, Spill: peers}, Query: longPrompt("b", 0)}
 	s.Announce(epoch)
 	if s.TryRoom(epoch, admit.Line{}) != admit.Hold {
 		t.Error("the wait ends although the pod is only reading a prompt")
@@ -85,8 +85,8 @@ func TestOutageEndsAWaitForRoomOnlyIfARegionCanServe(t *testing.T) {
 	}
 }
 
-func longPrompt(letter string, turn int) *core.Request {
+func longPrompt(letter string, turn int) *core.Query {
 	var h prefix.Hasher
 	n, _ := h.Write([]byte(strings.Repeat(letter, 400_000+turn)))
-	return &core.Request{Model: llama, Replayable: true, PromptBytes: n, Prefix: h.Blocks()}
+	return &core.Query{Request: core.Request{Model: llama, Replayable: true, PromptBytes: n, Prefix: h.Blocks()}}
 }

@@ -16,7 +16,7 @@ const RouteWait = 250 * time.Millisecond
 
 // ChooseRegion returns the region to which a client's proxy sends req: the first in route that req allows and that is
 // not down. If there is none, it returns "", and wait reports whether the request should wait for one to return.
-func ChooseRegion(route []core.RegionID, down func(core.RegionID) bool, req *core.Request) (chosen core.RegionID, wait bool) {
+func ChooseRegion(route []core.RegionID, down func(core.RegionID) bool, req *core.Query) (chosen core.RegionID, wait bool) {
 	for _, id := range route {
 		if slices.Contains(req.Not, id) || len(req.Only) > 0 && !slices.Contains(req.Only, id) {
 			continue

@@ -30,7 +30,7 @@ type Places struct {
 }
 
 // hasTarget reports whether a request has another region to go to, even a full one.
-func (p *Places) hasTarget(now time.Time, req *core.Request) bool {
+func (p *Places) hasTarget(now time.Time, req *core.Query) bool {
 	return p.Spill != nil && p.Spill.HasTarget(now, *req)
 }
 
@@ -54,8 +54,8 @@ const (
 type Search struct {
 	// Places supplies the destinations.
 	Places *Places
-	// Request is the request to place. The search adds failed pods to its Tried field.
-	Request *core.Request
+	// Query holds the request to place, and the destinations that are left for it.
+	Query *core.Query
 	// Rest is how long a resumed request waits while no pod is available that has the same model
 	// fingerprint (version and configuration) as the lost pod.
 	Rest time.Duration
@@ -103,7 +103,7 @@ func (s *Search) Begin(now time.Time) {
 
 // takesAnyPod reports whether the request rules out none of its model's pods.
 func (s *Search) takesAnyPod() bool {
-	req := s.Request
+	req := s.Query
 	return len(req.Tried) == 0 && s.shunned == nil && req.Pods == nil && req.Version == 0
 }
 
@@ -115,34 +115,41 @@ func (s *Search) Futile() bool { return s.check() != pool.Claimed || s.isElsewhe
 //
 //go:noinline
 func (s *Search) check() pool.Refusal {
-	return s.Places.Pool.Check(*s.Request)
+	return s.Places.Pool.Check(*s.Query)
 }
 
 // allServe reports whether every pod serves the request's API. If not, a request further back in
 // the queue may find a pod even though this request found none.
 func (s *Search) allServe() bool {
-	return s.Places.Basic || s.Places.Pool.AllServe(s.Request.Model, s.Request.Frontend)
+	return s.Places.Basic || s.Places.Pool.AllServe(s.Query.Model, s.Query.Frontend)
 }
 
 // CanSpill reports whether another region may yet take the request.
 func (s *Search) CanSpill(now time.Time) bool {
-	return s.mayUsePeers() && s.Places.Spill.HasTarget(now, *s.Request)
+	return s.mayUsePeers() && s.Places.Spill.HasTarget(now, *s.Query)
 }
 
 // Exclude rules out a region that can never serve the request. Another region may be
 // tried at once in its place.
 func (s *Search) Exclude(region core.RegionID) {
-	if !slices.Contains(s.Request.Not, region) {
-		s.Request.Not = append(slices.Clip(s.Request.Not), region)
+	if !slices.Contains(s.Query.Not, region) {
+		s.Query.Not = append(slices.Clip(s.Query.Not), region)
 		s.spills--
 	}
 }
 
+// claimTerms are the exceptions that apply to one claim on a pod.
+type claimTerms struct {
+	mayHold bool // the pool may tell the request to wait for a full pod that has its prompt cached
+	isOwed  bool // see [core.Query.Owed]
+}
+
 // claim tries to lease a local pod.
-func (s *Search) claim(now time.Time, mayHold bool) pool.Refusal {
-	req := s.Request
+func (s *Search) claim(now time.Time, terms claimTerms) pool.Refusal {
+	req := s.Query
 	local := s.local()
-	if isContinuation := req.Same != (core.Fingerprint{}); mayHold && !isContinuation {
+	local.Owed = terms.isOwed
+	if isContinuation := req.Same != (core.Fingerprint{}); terms.mayHold && !isContinuation {
 		local.HeldSince = cmp.Or(s.heldSince, now)
 	}
 	lease, refusal := s.Places.Pool.Claim(now, local)
@@ -150,7 +157,9 @@ func (s *Search) claim(now time.Time, mayHold bool) pool.Refusal {
 		// The only remaining pod may just have closed an idle connection. Try it on a new one.
 		req.Tried = slices.DeleteFunc(slices.Clone(req.Tried), func(id core.PodID) bool { return id == s.again })
 		s.again = ""
-		lease, refusal = s.Places.Pool.Claim(now, s.local())
+		local = s.local()
+		local.Owed = terms.isOwed
+		lease, refusal = s.Places.Pool.Claim(now, local)
 	}
 	if refusal == pool.AllTried && now.Sub(s.begun) >= retryFailedAfter {
 		req.Tried = nil
@@ -159,13 +168,6 @@ func (s *Search) claim(now time.Time, mayHold bool) pool.Refusal {
 		s.known, s.found = true, Place{Pod: lease}
 	}
 	return refusal
-}
-
-// claimOwed tries to lease the next place that another gateway frees.
-func (s *Search) claimOwed(now time.Time) bool {
-	s.Request.Owed = true
-	defer func() { s.Request.Owed = false }()
-	return s.claim(now, false) == pool.Claimed
 }
 
 // maySpillNow reports whether the request may go to another region, and its next spillover attempt is due.
@@ -184,7 +186,7 @@ func (s *Search) spill(now time.Time, must bool, reason soonest.Reason) bool {
 
 // spillTo is like spill. It skips regions that are spilling over to this one unless back is set.
 func (s *Search) spillTo(now time.Time, must, back bool, reason soonest.Reason) bool {
-	req := *s.Request
+	req := *s.Query
 	if !back {
 		req.Not = s.avoided(now)
 	}
@@ -192,7 +194,7 @@ func (s *Search) spillTo(now time.Time, must, back bool, reason soonest.Reason) 
 }
 
 // leaseRegion tries to lease one of the regions that req allows.
-func (s *Search) leaseRegion(now time.Time, req core.Request, must bool, reason soonest.Reason) bool {
+func (s *Search) leaseRegion(now time.Time, req core.Query, must bool, reason soonest.Reason) bool {
 	lease, ok := s.Places.Spill.Spill(now, req, must)
 	if ok {
 		s.leased(now, lease, reason)
@@ -237,7 +239,7 @@ func (s *Search) Podless() bool {
 
 // hasLocalPods reports whether a pod in rotation here could serve the request.
 func (s *Search) hasLocalPods() bool {
-	return s.Places.Pool.HasPodInRotation(s.Request.Model) && !s.Futile()
+	return s.Places.Pool.HasPodInRotation(s.Query.Model) && !s.Futile()
 }
 
 // Known reports whether the search has shown that some region has the model.
@@ -246,7 +248,7 @@ func (s *Search) Known() bool { return s.known }
 // Avoid excludes a pod from the next choice. kept means that it failed on a reused connection,
 // in which case it is tried again if no other pod remains.
 func (s *Search) Avoid(failed core.PodID, kept bool) {
-	s.Request.Tried = append(slices.Clip(s.Request.Tried), failed)
+	s.Query.Tried = append(slices.Clip(s.Query.Tried), failed)
 	if kept {
 		s.again = failed
 	}
@@ -255,11 +257,11 @@ func (s *Search) Avoid(failed core.PodID, kept bool) {
 // Another claims a pod that has not failed the request, without waiting. If there is none, the
 // failed pod is not excluded.
 func (s *Search) Another(now time.Time, failed core.PodID) (Place, bool) {
-	tried := s.Request.Tried
+	tried := s.Query.Tried
 	s.Avoid(failed, false)
 	s.Begin(now)
-	if s.claim(now, false) != pool.Claimed {
-		s.Request.Tried = tried
+	if s.claim(now, claimTerms{}) != pool.Claimed {
+		s.Query.Tried = tried
 		return Place{}, false
 	}
 	return s.found, true
@@ -272,7 +274,7 @@ func (s *Search) Renew() {
 	s.announced = time.Time{}
 	s.heldSince = time.Time{}
 	s.leaves, s.shunned = false, nil
-	s.Request.Tried, s.Request.Same = nil, core.Fingerprint{}
+	s.Query.Tried, s.Query.Same = nil, core.Fingerprint{}
 }
 
 // Probed records that a short request has succeeded which precedes a continuation. That one gets the full wait and all

@@ -16,54 +16,54 @@ import (
 type SameCopies struct{}
 
 // IsElsewhere implements [Directory].
-func (SameCopies) IsElsewhere(*core.Request) bool { return false }
+func (SameCopies) IsElsewhere(*core.Query) bool { return false }
 
 // NoLarger implements [Directory].
-func (SameCopies) NoLarger(time.Time, *core.Request, core.RegionID) []core.RegionID { return nil }
+func (SameCopies) NoLarger(time.Time, *core.Query, core.RegionID) []core.RegionID { return nil }
 
 // HasOtherHolder implements [Directory].
-func (SameCopies) HasOtherHolder(time.Time, core.Request, core.RegionID) bool { return false }
+func (SameCopies) HasOtherHolder(time.Time, core.Query, core.RegionID) bool { return false }
 
 // NoTargets is a [Spiller] that finds no region, but takes every model to exist.
 type NoTargets struct{ SameCopies }
 
 // Spill implements [Spiller].
-func (NoTargets) Spill(time.Time, core.Request, bool) (SpillLease, bool) { return nil, false }
+func (NoTargets) Spill(time.Time, core.Query, bool) (SpillLease, bool) { return nil, false }
 
 // Forward implements [Spiller].
-func (NoTargets) Forward(time.Time, core.Request) (*QueueLease, bool) { return nil, false }
+func (NoTargets) Forward(time.Time, core.Query) (*QueueLease, bool) { return nil, false }
 
 // Join implements [Spiller].
-func (NoTargets) Join(time.Time, core.Request, core.RegionID) (*QueueLease, bool) { return nil, false }
+func (NoTargets) Join(time.Time, core.Query, core.RegionID) (*QueueLease, bool) { return nil, false }
 
 // Knows implements [Spiller].
 func (NoTargets) Knows(core.ModelName) bool { return true }
 
 // HasTarget implements [Spiller].
-func (NoTargets) HasTarget(time.Time, core.Request) bool { return false }
+func (NoTargets) HasTarget(time.Time, core.Query) bool { return false }
 
 // HasWorkingTarget implements [Spiller].
-func (NoTargets) HasWorkingTarget(time.Time, core.Request) bool { return false }
+func (NoTargets) HasWorkingTarget(time.Time, core.Query) bool { return false }
 
 // HasRoom implements [Spiller].
-func (NoTargets) HasRoom(time.Time, core.Request) bool { return false }
+func (NoTargets) HasRoom(time.Time, core.Query) bool { return false }
 
 // Expects implements [Spiller].
-func (NoTargets) Expects(time.Time, core.Request) bool { return false }
+func (NoTargets) Expects(time.Time, core.Query) bool { return false }
 
 // HealthOf implements [Spiller].
 func (NoTargets) HealthOf(core.RegionID, core.ModelName) evict.Health { return evict.Working }
 
 // WithoutSparePod implements [Spiller].
-func (NoTargets) WithoutSparePod(*core.Request) []core.RegionID { return nil }
+func (NoTargets) WithoutSparePod(*core.Query) []core.RegionID { return nil }
 
 // Targets implements [Spiller].
-func (NoTargets) Targets(_ time.Time, _ *core.Request, into []soonest.Region) ([]soonest.Region, bool) {
+func (NoTargets) Targets(_ time.Time, _ *core.Query, into []soonest.Region) ([]soonest.Region, bool) {
 	return into, false
 }
 
 // Rooms implements [Spiller].
-func (NoTargets) Rooms(time.Time, *core.Request) []conversations.Target { return nil }
+func (NoTargets) Rooms(time.Time, *core.Query) []conversations.Target { return nil }
 
 // MarkKeepers implements [Spiller].
 func (NoTargets) MarkKeepers(core.ModelName, soonest.Text, soonest.Region, []soonest.Region, bool) bool {
@@ -71,9 +71,9 @@ func (NoTargets) MarkKeepers(core.ModelName, soonest.Text, soonest.Region, []soo
 }
 
 // SentBefore implements [Spiller].
-func (NoTargets) SentBefore(time.Time, *core.Request, []soonest.Region) prefix.Match {
+func (NoTargets) SentBefore(time.Time, *core.Query, []soonest.Region) prefix.Match {
 	return prefix.Match{}
 }
 
 // CountRequest implements [Spiller].
-func (NoTargets) CountRequest(time.Time, *core.Request, soonest.Sample) {}
+func (NoTargets) CountRequest(time.Time, *core.Query, soonest.Sample) {}

@@ -19,7 +19,7 @@ const usualTargets = 4
 // mayChooseRegion reports whether the request may leave although the local pods could serve it. Only a request that can
 // still be served here if the other region fails takes that risk.
 func (s *Search) mayChooseRegion() bool {
-	req := s.Request
+	req := s.Query
 	return s.mayLeave() && req.Replayable && req.State.Kind != core.StateResponse
 }
 
@@ -41,7 +41,7 @@ func (s *Search) leaveQueueIfSooner(now time.Time, line admit.Line) bool {
 	if s.Places.Basic || !s.maySpillNow(now) {
 		return false
 	}
-	interval := s.Places.Pool.SlotInterval(s.Request.Model)
+	interval := s.Places.Pool.SlotInterval(s.Query.Model)
 	if isNew := line.Ahead > 0; isNew {
 		return s.leaveIfSooner(now, time.Duration(line.Ahead+1)*interval, true)
 	}
@@ -69,13 +69,13 @@ func (s *Search) compare(now time.Time, wait time.Duration, mayQueue bool) soone
 	var targets []soonest.Region
 	var areCurrent bool
 	if s.mayChooseRegion() {
-		targets, areCurrent = s.Places.Spill.Targets(now, s.Request, make([]soonest.Region, 0, usualTargets))
+		targets, areCurrent = s.Places.Spill.Targets(now, s.Query, make([]soonest.Region, 0, usualTargets))
 	}
 	if len(targets) == 0 {
 		s.countOnce(now, false)
 		return soonest.Choice{}
 	}
-	req := soonest.Request{PromptBytes: s.Request.PromptBytes, MayQueue: mayQueue}
+	req := soonest.Request{PromptBytes: s.Query.PromptBytes, MayQueue: mayQueue}
 	home := soonest.Region{ID: s.Places.Region}
 	s.describeCaches(now, &req, &home, targets)
 	s.describeRoom(now, &req, &home, targets)
@@ -84,7 +84,7 @@ func (s *Search) compare(now time.Time, wait time.Duration, mayQueue bool) soone
 		s.describeLoad(now, &home, targets)
 	}
 	if req.Text.Bytes > 0 {
-		home.Keeps = s.Places.Spill.MarkKeepers(s.Request.Model, req.Text, home, targets, !s.counted)
+		home.Keeps = s.Places.Spill.MarkKeepers(s.Query.Model, req.Text, home, targets, !s.counted)
 	}
 	s.countOnce(now, soonest.ReliesOnCache(&home, targets))
 	s.describeGuests(now, targets)
@@ -93,8 +93,8 @@ func (s *Search) compare(now time.Time, wait time.Duration, mayQueue bool) soone
 
 // countOnce records a request of the region's own clients. Requests of low priority move no clients, so they do not count.
 func (s *Search) countOnce(now time.Time, reliesOnCache bool) {
-	req, peers := s.Request, s.Places.Spill
-	if s.counted || peers == nil || isSpilledIn(req) || req.Aside || req.Class < core.ClassNormal {
+	req, peers := s.Query, s.Places.Spill
+	if s.counted || peers == nil || isSpilledIn(&req.Request) || req.Aside || req.Class < core.ClassNormal {
 		return
 	}
 	s.counted = true
@@ -102,24 +102,24 @@ func (s *Search) countOnce(now time.Time, reliesOnCache bool) {
 }
 
 func (s *Search) describeCaches(now time.Time, req *soonest.Request, home *soonest.Region, targets []soonest.Region) {
-	if len(s.Request.Prefix) == 0 {
+	if len(s.Query.Prefix) == 0 {
 		return
 	}
-	local := s.Places.Pool.CachedPrefix(now, *s.Request)
+	local := s.Places.Pool.CachedPrefix(now, *s.Query)
 	req.BytesPerSecond = local.BytesPerSecond
 	req.SharedUses = local.SharedUses
 	home.Cached = local.Cached
 	home.Continues = local.Longest.Continues
 	home.Evicted = local.Evicted
-	if !s.counted && conversations.Counts(s.Request) && s.Request.Class >= core.ClassNormal {
-		longest := prefix.Longer(local.Longest, s.Places.Spill.SentBefore(now, s.Request, targets))
-		s.text = s.Places.Pool.AskText(now, s.Request, longest)
+	if !s.counted && conversations.Counts(&s.Query.Request) && s.Query.Class >= core.ClassNormal {
+		longest := prefix.Longer(local.Longest, s.Places.Spill.SentBefore(now, s.Query, targets))
+		s.text = s.Places.Pool.AskText(now, s.Query, longest)
 	}
 	req.Text, home.Free = s.text, s.text.Free
 }
 
 func (s *Search) describeLoad(now time.Time, home *soonest.Region, targets []soonest.Region) {
-	req := s.Request
+	req := s.Query
 	if req.Streams && !home.Continues {
 		home.Backlog = max(home.Backlog, s.Places.Pool.Backlog(now, req.Model, 0))
 	}
@@ -135,7 +135,7 @@ func (s *Search) describeLoad(now time.Time, home *soonest.Region, targets []soo
 
 // describeRoom adds what the ledger of conversations knows about a long prompt.
 func (s *Search) describeRoom(now time.Time, req *soonest.Request, home *soonest.Region, targets []soonest.Region) {
-	if s.Request.Announced == 0 {
+	if s.Query.Announced == 0 {
 		return
 	}
 	advice := s.advice(now)
@@ -163,14 +163,14 @@ func (s *Search) describeRoom(now time.Time, req *soonest.Request, home *soonest
 // describeGuests rules out the regions that have just overflowed to this one, unless their reported load decides. Requests that two
 // regions exchange say nothing about their demand, so those cancel out.
 func (s *Search) describeGuests(now time.Time, targets []soonest.Region) {
-	senders := s.Places.Guests.From(now, s.Request.Model)
+	senders := s.Places.Guests.From(now, s.Query.Model)
 	for i := range targets {
 		target := &targets[i]
 		if !target.Helps && !target.Relieves && !target.Holds && slices.Contains(senders, target.ID) {
 			target.Barred = true
 		}
 		if target.Sent > 0 {
-			target.Sent = max(0, target.Sent-float64(s.Places.Guests.countFrom(s.Request.Model, target.ID)))
+			target.Sent = max(0, target.Sent-float64(s.Places.Guests.countFrom(s.Query.Model, target.ID)))
 		}
 	}
 }
@@ -179,7 +179,7 @@ func (s *Search) leaseChoice(now time.Time, choice soonest.Choice) bool {
 	if to := choice.Region; to.HasSlot || to.Holds {
 		return s.leaseAt(now, to.ID, to.Holds, choice.Reason)
 	}
-	lease, ok := s.Places.Spill.Join(now, *s.Request, choice.Region.ID)
+	lease, ok := s.Places.Spill.Join(now, *s.Query, choice.Region.ID)
 	if ok {
 		s.forwarded = now
 		s.leased(now, lease, choice.Reason)
@@ -189,7 +189,7 @@ func (s *Search) leaseChoice(now time.Time, choice soonest.Choice) bool {
 
 // leaseAt tries to lease a slot in one of the request's targets.
 func (s *Search) leaseAt(now time.Time, region core.RegionID, must bool, reason soonest.Reason) bool {
-	req := *s.Request
+	req := *s.Query
 	req.Only = []core.RegionID{region}
 	return s.leaseRegion(now, req, must, reason)
 }

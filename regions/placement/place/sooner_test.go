@@ -27,18 +27,18 @@ func idleEU(room ...core.RegionID) *comparedPeer {
 	}
 }
 
-func (p *comparedPeer) Targets(_ time.Time, req *core.Request, into []soonest.Region) ([]soonest.Region, bool) {
+func (p *comparedPeer) Targets(_ time.Time, req *core.Query, into []soonest.Region) ([]soonest.Region, bool) {
 	if slices.Contains(req.Not, p.target.ID) {
 		return into, true
 	}
 	return append(into, p.target), true
 }
 
-func (*comparedPeer) Join(_ time.Time, _ core.Request, id core.RegionID) (*place.QueueLease, bool) {
+func (*comparedPeer) Join(_ time.Time, _ core.Query, id core.RegionID) (*place.QueueLease, bool) {
 	return &place.QueueLease{SpillLease: region(id), MayWait: true, IsFull: true}, true
 }
 
-func (p *comparedPeer) CountRequest(_ time.Time, req *core.Request, sample soonest.Sample) {
+func (p *comparedPeer) CountRequest(_ time.Time, req *core.Query, sample soonest.Sample) {
 	p.portable = append(p.portable, sample.IsPortable && !slices.Contains(req.Not, p.target.ID))
 }
 
@@ -55,23 +55,23 @@ func TestOnlyAPortableRequestLeavesForAFasterBatch(t *testing.T) {
 	room := []core.RegionID{"eu", "eu"}
 	stored := core.State{Kind: core.StateResponse, Creates: true}
 	for name, c := range map[string]struct {
-		req      core.Request
+		req      core.Query
 		room     []core.RegionID
 		want     string
 		portable []bool
 	}{
-		"a chat":              {core.Request{Replayable: true}, room, "region eu", []bool{true}},
-		"the region is full":  {core.Request{Replayable: true}, nil, "pod a", []bool{true}},
-		"a stored response":   {core.Request{Replayable: true, State: stored}, room, "pod a", []bool{false}},
-		"not repeatable":      {core.Request{}, room, "pod a", []bool{false}},
-		"without a target":    {core.Request{Replayable: true, Not: room}, room, "pod a", []bool{false}},
-		"from another region": {core.Request{Replayable: true, From: "ap"}, room, "pod a", nil},
+		"a chat":              {core.Query{Request: core.Request{Replayable: true}}, room, "region eu", []bool{true}},
+		"the region is full":  {core.Query{Request: core.Request{Replayable: true}}, nil, "pod a", []bool{true}},
+		"a stored response":   {core.Query{Request: core.Request{Replayable: true, State: stored}}, room, "pod a", []bool{false}},
+		"not repeatable":      {core.Query{}, room, "pod a", []bool{false}},
+		"without a target":    {core.Query{Request: core.Request{Replayable: true}, Not: room}, room, "pod a", []bool{false}},
+		"from another region": {core.Query{Request: core.Request{Replayable: true, From: "ap"}}, room, "pod a", nil},
 	} {
 		c.req.Model = llama
 		c.req.PromptBytes = 80_000
 		peer := idleEU(c.room...)
 		places := &place.Places{Pool: crowdedPods{podsOf(8, "a")}, Spill: peer, Guests: new(place.Guests)}
-		s := &place.Search{Places: places, Request: &c.req}
+		s := &place.Search{Places: places, Query: &c.req}
 		for i, want := range []string{c.want, "pod a"} { // a retry stays here
 			s.Begin(epoch)
 			if got := word(s.Try(epoch, admit.Line{}), s); got != want || (s.Reason() == "faster-batch") != (want == "region eu") {
@@ -97,11 +97,11 @@ func TestOnlyANewRequestJoinsAShorterQueue(t *testing.T) {
 	} {
 		pods, peer := podsOf(1, "a"), idleEU()
 		if !c.line.Behind { // a request that is behind others must leave even a free slot to them
-			pods.Claim(epoch, core.Request{Model: llama})
+			pods.Claim(epoch, core.Query{Request: core.Request{Model: llama}})
 		}
 		peer.target.HasSlot, peer.target.Requests, peer.target.Wait = false, 40, 2*time.Second
 		places := &place.Places{Pool: crowdedPods{pods}, Spill: peer, Guests: new(place.Guests)}
-		s := &place.Search{Places: places, Request: &core.Request{Model: llama, Replayable: true}}
+		s := &place.Search{Places: places, Query: &core.Query{Request: core.Request{Model: llama, Replayable: true}}}
 		s.Begin(epoch)
 		if got := word(s.Try(epoch, c.line), s); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
@@ -112,10 +112,10 @@ func TestOnlyANewRequestJoinsAShorterQueue(t *testing.T) {
 func TestRegionThatOverflowsHereGetsNothingUnlessItHelps(t *testing.T) {
 	for helps, want := range map[bool]string{false: "wait", true: "region eu"} {
 		pods, peer, guests := podsOf(1, "a"), idleEU("eu"), new(place.Guests)
-		pods.Claim(epoch, core.Request{Model: llama})
+		pods.Claim(epoch, core.Query{Request: core.Request{Model: llama}})
 		guests.Count(epoch, &core.Request{Model: llama, From: "eu"}, 1)
 		peer.target.Helps = helps
-		s := &place.Search{Places: &place.Places{Pool: crowdedPods{pods}, Spill: peer, Guests: guests}, Request: &core.Request{Model: llama, Replayable: true}}
+		s := &place.Search{Places: &place.Places{Pool: crowdedPods{pods}, Spill: peer, Guests: guests}, Query: &core.Query{Request: core.Request{Model: llama, Replayable: true}}}
 		s.Begin(epoch)
 		if got := word(s.Try(epoch, admit.Line{}), s); got != want {
 			t.Errorf("helps is %t: got %s, want %s", helps, got, want)
@@ -127,7 +127,7 @@ func TestContinuationStaysWhereItsProbeRan(t *testing.T) {
 	for want, room := range map[string][]core.RegionID{"pod a": nil, "region eu": {"eu"}} {
 		peers := idleEU(room...)
 		places := &place.Places{Pool: crowdedPods{podsOf(8, "a")}, Spill: peers, Guests: new(place.Guests)}
-		s := &place.Search{Places: places, Request: &core.Request{Model: llama, Streams: true, Replayable: true, PromptBytes: 80_000}}
+		s := &place.Search{Places: places, Query: &core.Query{Request: core.Request{Model: llama, Streams: true, Replayable: true, PromptBytes: 80_000}}}
 		for _, step := range []string{"probe", "continuation"} {
 			s.Begin(epoch)
 			if got := word(s.Try(epoch, admit.Line{}), s); got != want {
@@ -143,10 +143,10 @@ func TestNewRequestKnowsThatItOvertakes(t *testing.T) {
 	places := &place.Places{Pool: podsOf(1, "a"), Guests: new(place.Guests)}
 	lines := admit.NewLines(admit.DefaultOptions())
 	for i, want := range []bool{false, false, true} { // the first runs, and the second heads the queue
-		s := &place.Search{Places: places, Request: &core.Request{Model: llama, Tried: []core.PodID{"b"}}}
+		s := &place.Search{Places: places, Query: &core.Query{Request: core.Request{Model: llama}, Tried: []core.PodID{"b"}}}
 		s.Begin(epoch)
-		if _, err := lines.Offer(epoch, *s.Request, epoch, s.Try, nil); err != nil || s.Request.Overtakes != want {
-			t.Errorf("request %d: Overtakes is %t; error: %v", i+1, s.Request.Overtakes, err)
+		if _, err := lines.Offer(epoch, admit.NewEntry(s.Query), epoch, s.Try, nil); err != nil || s.Query.Overtakes != want {
+			t.Errorf("request %d: Overtakes is %t; error: %v", i+1, s.Query.Overtakes, err)
 		}
 	}
 }

@@ -11,7 +11,7 @@ func (s *Search) SpareLastPods(now time.Time) bool {
 	if s.Places.Basic {
 		return false
 	}
-	req := *s.Request
+	req := *s.Query
 	if peers := s.Places.Spill; peers != nil {
 		req.Not = slices.Concat(req.Not, peers.WithoutSparePod(&req))
 	}
@@ -19,7 +19,7 @@ func (s *Search) SpareLastPods(now time.Time) bool {
 	if rest := s.Fork(&req); len(local) < 2 && !rest.CanSpill(now) {
 		return false
 	}
-	s.Request.Not = req.Not
+	s.Query.Not = req.Not
 	if len(local) == 1 {
 		s.shunPods(local...)
 	}

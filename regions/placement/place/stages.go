@@ -17,7 +17,7 @@ func (s *Search) Try(now time.Time, line admit.Line) admit.Verdict {
 	if line.Behind {
 		return s.leaveOrQueue(now, line)
 	}
-	if s.Request.State.Kind == core.StateResponse {
+	if s.Query.State.Kind == core.StateResponse {
 		line.Overflow = false // follow-up requests could not reach a response that is stored in another region
 	}
 	if verdict, decided := s.leaveBeforeClaim(now); decided {
@@ -50,7 +50,7 @@ func (s *Search) leaveOrQueue(now time.Time, line admit.Line) admit.Verdict {
 // leaveBeforeClaim applies the rules by which a request leaves the region even if a local slot is free.
 // decided is false if the search should go on with the local pods.
 func (s *Search) leaveBeforeClaim(now time.Time) (verdict admit.Verdict, decided bool) {
-	if isSpilledIn(s.Request) && s.sendsBack(now) {
+	if isSpilledIn(&s.Query.Request) && s.sendsBack(now) {
 		return s.refuse(pool.NoPod), true
 	}
 	if verdict, decided = s.divert(now); decided {
@@ -64,8 +64,8 @@ func (s *Search) leaveBeforeClaim(now time.Time) (verdict admit.Verdict, decided
 
 // claimLocalPod tries to lease a local pod, and records what a refusal shows about the model and its pods.
 func (s *Search) claimLocalPod(now time.Time, line admit.Line) pool.Refusal {
-	s.Request.Overtakes, s.Request.Queued = line.Ahead > 0, line.Waiting
-	refusal := s.claim(now, line.MayHold)
+	s.Query.Overtakes, s.Query.Queued = line.Ahead > 0, line.Waiting
+	refusal := s.claim(now, claimTerms{mayHold: line.MayHold})
 	if refusal == pool.Claimed {
 		return refusal
 	}
@@ -84,10 +84,10 @@ func (s *Search) claimLocalPod(now time.Time, line admit.Line) pool.Refusal {
 // isFinalRefusal reports whether the pool's refusal ends the search, because the pods that hold the request's state
 // are out, or because the request returns to the region that sent it.
 func (s *Search) isFinalRefusal(now time.Time, refusal pool.Refusal) bool {
-	if refusal == pool.PinnedOut || refusal == pool.UnknownModel && pool.Pinned(*s.Request) {
+	if refusal == pool.PinnedOut || refusal == pool.UnknownModel && pool.Pinned(*s.Query) {
 		return true
 	}
-	return isSpilledIn(s.Request) && s.handsBack(now, refusal)
+	return isSpilledIn(&s.Query.Request) && s.handsBack(now, refusal)
 }
 
 // leaveAfterRefusal tries to claim another region or the last resort for a request that got no local pod.
@@ -109,12 +109,10 @@ func (s *Search) leaveAfterRefusal(now time.Time, refusal pool.Refusal, line adm
 // waitOrRefuse decides on a request that has found neither a free local slot nor a destination elsewhere.
 // The request may still claim a slot that it is owed or, just before its deadline, a silent pod.
 func (s *Search) waitOrRefuse(now time.Time, refusal pool.Refusal, line admit.Line) admit.Verdict {
-	if refusal == pool.Full && line.Owed {
-		if s.claimOwed(now) {
-			return admit.Done
-		}
+	if refusal == pool.Full && line.Owed && s.claim(now, claimTerms{isOwed: true}) == pool.Claimed {
+		return admit.Done
 	}
-	if refusal == pool.UnknownModel && s.Request.LastResort != nil {
+	if refusal == pool.UnknownModel && s.Query.LastResort != nil {
 		return admit.Pass
 	}
 	if s.isServedNowhere(now, refusal) {
@@ -135,7 +133,7 @@ func (s *Search) waitOrRefuse(now time.Time, refusal pool.Refusal, line admit.Li
 // RefuseUnlessServedElsewhere ends the search for a model that the pool lacks, and reports true, if no other region or last
 // resort has the model either.
 func (s *Search) RefuseUnlessServedElsewhere(now time.Time) bool {
-	if s.Request.LastResort != nil || !s.isServedNowhere(now, pool.UnknownModel) {
+	if s.Query.LastResort != nil || !s.isServedNowhere(now, pool.UnknownModel) {
 		return false
 	}
 	s.refuse(pool.UnknownModel)
@@ -152,13 +150,13 @@ func (s *Search) isServedNowhere(now time.Time, refusal pool.Refusal) bool {
 
 // isResumeOverdue reports whether a resumed request has waited for [Search.Rest] and no pod has its model's fingerprint.
 func (s *Search) isResumeOverdue(now time.Time, refusal pool.Refusal) bool {
-	isResumed := s.Request.Same != core.Fingerprint{}
+	isResumed := s.Query.Same != core.Fingerprint{}
 	return isResumed && refusal != pool.Full && now.Sub(s.begun) >= s.Rest
 }
 
 // blocksQueue reports whether the requests further back in the queue would find no destination either.
 func (s *Search) blocksQueue(refusal pool.Refusal) bool {
-	req := s.Request
+	req := s.Query
 	if len(req.Only) > 0 || req.Residency != "" {
 		return false // requests further back may have regions to spill over to
 	}

@@ -54,10 +54,10 @@ func TestSpillsOnceWaitExceedsRoundTrip(t *testing.T) {
 			{Region: "near", Budget: core.Slots(c.nearSlots)}, {Region: "far", Budget: core.Slots(1)},
 		}})
 		pods := podsOf(1, "a")
-		pods.Claim(epoch, core.Request{Model: llama})
+		pods.Claim(epoch, core.Query{Request: core.Request{Model: llama}})
 		s := &place.Search{
-			Places:  &place.Places{Pool: pacedPods{pods, c.interval}, Spill: plannedPeers{Spiller: peers}, Guests: new(place.Guests)},
-			Request: &core.Request{Model: llama, Replayable: true, State: c.state},
+			Places: &place.Places{Pool: pacedPods{pods, c.interval}, Spill: plannedPeers{Spiller: peers}, Guests: new(place.Guests)},
+			Query:  &core.Query{Request: core.Request{Model: llama, Replayable: true, State: c.state}},
 		}
 		s.Begin(epoch)
 		if got := word(s.Try(epoch.Add(c.waited), admit.Line{Waiting: c.queued}), s); got != c.want {

@@ -25,7 +25,7 @@ type futileRetry struct {
 
 // futilityKey identifies the request's retry after the given failure.
 func (p *Policy) futilityKey(after Cause) futileRetry {
-	req := p.Search.Request
+	req := p.Search.Query
 	return futileRetry{p.Tries.Model, after, req.Residency != "" || len(req.Only) > 0}
 }
 

@@ -13,18 +13,18 @@ import (
 )
 
 func TestFutileRetryInSomeRegionsDoesNotStopOthers(t *testing.T) {
-	retryOf := func(req core.Request) futileRetry {
-		p := Policy{Search: &place.Search{Request: &req}}
+	retryOf := func(req core.Query) futileRetry {
+		p := Policy{Search: &place.Search{Query: &req}}
 		return p.futilityKey(Erred)
 	}
 	now := time.Unix(0, 0)
-	for _, confined := range []core.Request{{Residency: "eu"}, {Only: []core.RegionID{"paris"}}} {
+	for _, confined := range []core.Query{{Request: core.Request{Residency: "eu"}}, {Request: core.Request{Only: []core.RegionID{"paris"}}}} {
 		var f Futility
 		f.record(now, retryOf(confined))
 		if f.none(now, retryOf(confined)) {
 			t.Errorf("%+v: its own futile retry was forgotten", confined)
 		}
-		if !f.none(now, retryOf(core.Request{})) {
+		if !f.none(now, retryOf(core.Query{})) {
 			t.Errorf("%+v: its futile retry stops a request that may use every region", confined)
 		}
 	}
@@ -35,11 +35,11 @@ func TestDroppedRequestNeedsNoBudgetUntilARetryIsFutile(t *testing.T) {
 	pods := pool.New(pool.DefaultOptions())
 	pods.SetPods(now, []core.Pod{{ID: "a", HTTP: netip.MustParseAddrPort("192.0.2.1:8000"), Models: []core.PodModel{{Name: "m"}}}})
 	pods.SetChecks(now, "a", "m", verdict.Checks{Finding: verdict.Passing})
-	lease, _ := pods.Claim(now, core.Request{Model: "m"})
+	lease, _ := pods.Claim(now, core.Query{Request: core.Request{Model: "m"}})
 	request := func(residency core.Residency) *Policy {
 		budgets.begin(now, "", sender.Agent)
 		return &Policy{
-			Search:   &place.Search{Places: &place.Places{Pool: pods}, Request: &core.Request{Residency: residency}},
+			Search:   &place.Search{Places: &place.Places{Pool: pods}, Query: &core.Query{Request: core.Request{Residency: residency}}},
 			Tries:    Tries{Budgets: budgets, Replays: 1},
 			Futility: futility,
 		}

@@ -97,7 +97,7 @@ func (p *Policy) afterInterruption(now time.Time, r Result, f Facts) Step {
 // afterOverflow decides about a request that has outgrown a shared context together with others. No pod is at fault, so it
 // may return to the same one. It then needs room for its largest possible size, and so carries no overflow there or elsewhere.
 func (p *Policy) afterOverflow(r Result, f Facts) Step {
-	p.Search.Request.Overflowed = true
+	p.Search.Query.Overflowed = true
 	switch {
 	case f.Stream == Interrupted:
 		return Step{Do: Resume}
@@ -260,7 +260,7 @@ func (p *Policy) vacancy(now time.Time, r Result) place.Place {
 	if r.At == Region || r.At == Provider {
 		return place.Place{}
 	}
-	req := p.Search.Request
+	req := p.Search.Query
 	resort := req.LastResort
 	req.LastResort = nil
 	p.Search.Begin(now)

@@ -68,7 +68,7 @@ func (p *Policy) Avoid(now time.Time, r Result, f Facts) (other bool) {
 
 // isLastPeer reports whether neither a pod nor another peer could take the request.
 func (p *Policy) isLastPeer(now time.Time, r Result) bool {
-	req := *p.Search.Request
+	req := *p.Search.Query
 	req.Not = append(slices.Clip(req.Not), r.Dest.Region.Region())
 	rest := p.Search.Fork(&req)
 	return !rest.CanSpill(now) && rest.Podless()
@@ -151,4 +151,4 @@ func (p *Policy) Join(fork *Policy, won bool) {
 }
 
 // isSpilledIn reports whether another region has sent the request here, as overflow or by forwarding.
-func (p *Policy) isSpilledIn() bool { return p.Search.Request.From != "" }
+func (p *Policy) isSpilledIn() bool { return p.Search.Query.From != "" }

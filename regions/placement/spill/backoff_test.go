@@ -12,7 +12,7 @@ func TestFullRegionIsRarelyAskedAndSoonUsedAgain(t *testing.T) {
 	s.Heard(at(0), rowFrom("us", "llama", room("eu", 20)))
 	take := func(ms int) (leases []place.SpillLease) {
 		for {
-			l, ok := s.Spill(at(ms), core.Request{Model: "llama"}, false)
+			l, ok := s.Spill(at(ms), core.Query{Request: core.Request{Model: "llama"}}, false)
 			if !ok {
 				return leases
 			}
@@ -45,7 +45,7 @@ func TestLowRefusalDoesNotStopOthers(t *testing.T) {
 	row := rowFrom("us", "llama", room("eu", 1))
 	row.Further = []core.SpillTarget{room("ap", 4)}
 	s.Heard(at(0), row)
-	low, user := core.Request{Model: "llama", Class: core.ClassLow}, core.Request{Model: "llama"}
+	low, user := core.Query{Request: core.Request{Model: "llama", Class: core.ClassLow}}, core.Query{Request: core.Request{Model: "llama"}}
 	l, _ := s.Spill(at(0), low, false)
 	l.Done(at(1), core.Outcome{End: core.EndNotStarted})
 	if l, ok := s.Spill(at(2), low, false); !ok || l.Region() != "ap" {

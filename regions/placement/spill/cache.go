@@ -37,9 +37,9 @@ func (l *Lease) recordPromptLocked(now time.Time, req *core.Request) {
 }
 
 // SentBefore returns the longest part of the request's prompt that any of the targets was sent.
-func (s *Spiller) SentBefore(now time.Time, req *core.Request, targets []soonest.Region) (longest prefix.Match) {
+func (s *Spiller) SentBefore(now time.Time, req *core.Query, targets []soonest.Region) (longest prefix.Match) {
 	for i := range targets {
-		longest = prefix.Longer(longest, s.opts.Prefixes.Find(now, holder(targets[i].ID), req))
+		longest = prefix.Longer(longest, s.opts.Prefixes.Find(now, holder(targets[i].ID), &req.Request))
 	}
 	return longest
 }
@@ -65,12 +65,12 @@ func (s *Spiller) rtt(to core.RegionID) time.Duration {
 }
 
 // Rooms returns how full the caches of the request's working targets are, best target first.
-func (s *Spiller) Rooms(now time.Time, req *core.Request) []conversations.Target {
+func (s *Spiller) Rooms(now time.Time, req *core.Query) []conversations.Target {
 	scope := s.scopeOf(req)
 	same := s.sameAs(*req)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	row, _ := s.rowLocked(now, nameOf(req))
+	row, _ := s.rowLocked(now, nameOf(&req.Request))
 	var out []conversations.Target
 	for _, t := range scope.targets(&row) {
 		m := s.statusOf(&t, req)
@@ -81,7 +81,7 @@ func (s *Spiller) Rooms(now time.Time, req *core.Request) []conversations.Target
 				ContextTokens:  m.ContextTokens,
 				HeldBack:       m.HeldBack,
 				NewcomerTokens: m.NewcomerTokens,
-				OtherWeights:   s.hasOtherWeightsLocked(t.Region, req),
+				OtherWeights:   s.hasOtherWeightsLocked(t.Region, &req.Request),
 			})
 		}
 	}

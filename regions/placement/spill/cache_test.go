@@ -12,8 +12,8 @@ import (
 )
 
 // conversation returns a turn whose prompt has that many blocks: 5 KB for 32, and 330 KB for 100.
-func conversation(id uint64, blocks int) core.Request {
-	req := core.Request{Model: "llama", PromptBytes: prefix.Bytes(blocks)}
+func conversation(id uint64, blocks int) core.Query {
+	req := core.Query{Request: core.Request{Model: "llama", PromptBytes: prefix.Bytes(blocks)}}
 	for i := range uint64(blocks) {
 		req.Prefix = append(req.Prefix, (id<<8+i)*0x2545f4914f6cdd1d)
 	}
@@ -30,7 +30,7 @@ func cachingAgent() *Spiller {
 }
 
 // serveIn spills a turn over to a region, whose engine reports that cached of 1,000 tokens were cached.
-func serveIn(t *testing.T, s *Spiller, now time.Time, to core.RegionID, req core.Request, cached int) {
+func serveIn(t *testing.T, s *Spiller, now time.Time, to core.RegionID, req core.Query, cached int) {
 	t.Helper()
 	req.Only = []core.RegionID{to}
 	l, ok := s.Spill(now, req, false)
@@ -47,7 +47,7 @@ func localWith(blocks int) *prefix.Outlook {
 }
 
 // warmest returns the target that the caches favor, or "" for the local region.
-func warmest(s *Spiller, now time.Time, req core.Request, local *prefix.Outlook) core.RegionID {
+func warmest(s *Spiller, now time.Time, req core.Query, local *prefix.Outlook) core.RegionID {
 	home := soonest.Region{Cached: local.Cached, Continues: local.Longest.Continues, Evicted: local.Evicted}
 	targets, _ := s.Targets(now, &req, nil)
 	return chosenID(soonest.Choose(&soonest.Request{BytesPerSecond: local.BytesPerSecond}, &home, targets))
@@ -125,7 +125,7 @@ func TestRoomsGiveWhatAllAgentsOfARegionReport(t *testing.T) {
 	}
 	s := cachingAgent()
 	s.opts.Snapshot = func() core.Snapshot { return core.NewSnapshot(reports) }
-	got := s.Rooms(epoch, &core.Request{Model: "llama"})
+	got := s.Rooms(epoch, &core.Query{Request: core.Request{Model: "llama"}})
 	want := []conversations.Target{{Region: "eu", CacheTokens: 1000, ContextTokens: 400, NewcomerTokens: 200}}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
@@ -151,7 +151,7 @@ func TestBacklogSpillsOnlyToASoonerRegion(t *testing.T) {
 		reports[1].Status.Models[0].TTFT = core.MicrosOf(c.eu)
 		s := cachingAgent()
 		s.opts.Snapshot = func() core.Snapshot { return core.NewSnapshot(reports) }
-		targets, areCurrent := s.Targets(epoch.Add(c.age), &core.Request{Model: "llama", Only: c.only}, nil)
+		targets, areCurrent := s.Targets(epoch.Add(c.age), &core.Query{Request: core.Request{Model: "llama", Only: c.only}}, nil)
 		var got core.RegionID
 		if areCurrent {
 			got = chosenID(soonest.Choose(&soonest.Request{}, &soonest.Region{Backlog: c.backlog}, targets))

@@ -11,13 +11,13 @@ import (
 // This file describes the spillover targets for package soonest, which chooses among them.
 
 // Targets appends the regions that a request may go to. areCurrent means that a director has just named them.
-func (s *Spiller) Targets(now time.Time, req *core.Request, into []soonest.Region) (targets []soonest.Region, areCurrent bool) {
+func (s *Spiller) Targets(now time.Time, req *core.Query, into []soonest.Region) (targets []soonest.Region, areCurrent bool) {
 	scope, same := s.scopeOf(req), s.sameAs(*req)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	row, isDirected := s.directedLocked(now, nameOf(req))
+	row, isDirected := s.directedLocked(now, nameOf(&req.Request))
 	if !isDirected {
-		row, _ = s.rowLocked(now, nameOf(req))
+		row, _ = s.rowLocked(now, nameOf(&req.Request))
 	}
 	areCurrent = isDirected && now.Sub(s.heard) < lostPause
 	for i, t := range scope.targets(&row) {
@@ -27,10 +27,10 @@ func (s *Spiller) Targets(now time.Time, req *core.Request, into []soonest.Regio
 		target := s.describeLoadLocked(now, req, &t, i)
 		target.Helps = t.Helps && areCurrent && target.Pods > 0 && req.Class >= core.ClassNormal && s.linkLocked(t.Region).works()
 		target.MayQueue = target.MayQueue && scope.holders.IsAble(t.Region)
-		target.OtherWeights = s.hasOtherWeightsLocked(t.Region, req)
+		target.OtherWeights = s.hasOtherWeightsLocked(t.Region, &req.Request)
 		if len(req.Prefix) > 0 {
-			match := s.opts.Prefixes.Find(now, holder(t.Region), req)
-			retention := s.retentionLocked(t.Region, req)
+			match := s.opts.Prefixes.Find(now, holder(t.Region), &req.Request)
+			retention := s.retentionLocked(t.Region, &req.Request)
 			target.Cached = retention.Expect(now, match)
 			target.Continues = match.Continues
 			target.Evicted = retention.Evicted(now)
@@ -42,8 +42,8 @@ func (s *Spiller) Targets(now time.Time, req *core.Request, into []soonest.Regio
 
 // describeLoadLocked returns a target's reported load, plus what this region has sent there since the report. It assumes that the
 // region's other agents have sent as much as this one. position is the target's place in its row.
-func (s *Spiller) describeLoadLocked(now time.Time, req *core.Request, t *core.SpillTarget, position int) soonest.Region {
-	used := s.usageLocked(s.budgetOf(t.Region, nameOf(req)))
+func (s *Spiller) describeLoadLocked(now time.Time, req *core.Query, t *core.SpillTarget, position int) soonest.Region {
+	used := s.usageLocked(s.budgetOf(t.Region, nameOf(&req.Request)))
 	inRegion := func(load core.MilliSlots) float64 {
 		return float64(load) / float64(core.Slots(1)) * float64(max(1, s.agents))
 	}
@@ -71,11 +71,11 @@ func (s *Spiller) describeLoadLocked(now time.Time, req *core.Request, t *core.S
 }
 
 // statusOf returns what a target has reported about the request's model, or nil. The copy in a row is the more recent.
-func (s *Spiller) statusOf(t *core.SpillTarget, req *core.Request) *core.ModelStatus {
+func (s *Spiller) statusOf(t *core.SpillTarget, req *core.Query) *core.ModelStatus {
 	if t.Status != nil {
 		return t.Status
 	}
-	return s.entryIn(t.Region, s.budgetOf(t.Region, nameOf(req)).model)
+	return s.entryIn(t.Region, s.budgetOf(t.Region, nameOf(&req.Request)).model)
 }
 
 func (s *Spiller) rttOf(t *core.SpillTarget) time.Duration {
@@ -86,11 +86,11 @@ func (s *Spiller) rttOf(t *core.SpillTarget) time.Duration {
 }
 
 // Join leases a place in the queue of one of the request's targets.
-func (s *Spiller) Join(now time.Time, req core.Request, region core.RegionID) (*place.QueueLease, bool) {
+func (s *Spiller) Join(now time.Time, req core.Query, region core.RegionID) (*place.QueueLease, bool) {
 	scope := s.scopeOf(&req)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	row, _ := s.rowLocked(now, nameOf(&req))
+	row, _ := s.rowLocked(now, nameOf(&req.Request))
 	for _, t := range scope.targets(&row) {
 		if t.Region == region {
 			lease := s.claimLocked(now, &t, scope)
@@ -102,7 +102,7 @@ func (s *Spiller) Join(now time.Time, req core.Request, region core.RegionID) (*
 }
 
 // CountRequest records a request of the region's own clients. It is not portable unless it can reach its targets cheaply.
-func (s *Spiller) CountRequest(now time.Time, req *core.Request, sample soonest.Sample) {
+func (s *Spiller) CountRequest(now time.Time, req *core.Query, sample soonest.Sample) {
 	scope := s.scopeOf(req)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -119,9 +119,9 @@ const cheapPart = 10
 // upload is cheap. Otherwise directors must move the region's excess load by DNS.
 func (s *Spiller) isLinkedLocked(now time.Time, scope scope) bool {
 	var linked, all int
-	row, _ := s.rowLocked(now, nameOf(scope.req))
+	row, _ := s.rowLocked(now, nameOf(&scope.req.Request))
 	for _, t := range scope.targets(&row) {
-		if s.hasOtherWeightsLocked(t.Region, scope.req) {
+		if s.hasOtherWeightsLocked(t.Region, &scope.req.Request) {
 			continue
 		}
 		cheap, pods, l := slowUpload, 1, s.linkLocked(t.Region)

@@ -18,7 +18,7 @@ func helper(id core.RegionID) core.SpillTarget {
 }
 
 // describeEU returns the only target, after a row that arrives at now.
-func describeEU(s *Spiller, now time.Time, req core.Request) soonest.Region {
+func describeEU(s *Spiller, now time.Time, req core.Query) soonest.Region {
 	s.Heard(now, rowFrom("us", "llama", helper("eu")))
 	targets, _ := s.Targets(now, &req, nil)
 	if len(targets) == 0 {
@@ -28,7 +28,7 @@ func describeEU(s *Spiller, now time.Time, req core.Request) soonest.Region {
 }
 
 func TestTargetsCountWhatWasSentSinceTheReport(t *testing.T) {
-	s, req := usAgent("us/a", known(nil)), core.Request{Model: "llama"}
+	s, req := usAgent("us/a", known(nil)), core.Query{Request: core.Request{Model: "llama"}}
 	s.agents = 2
 	describeEU(s, epoch, req)
 	for range 4 {
@@ -44,7 +44,7 @@ func TestTargetsCountWhatWasSentSinceTheReport(t *testing.T) {
 }
 
 func TestNoRequestJoinsTheQueueOfASilentOrRefusingRegion(t *testing.T) {
-	req, full := core.Request{Model: "llama"}, helper("eu")
+	req, full := core.Query{Request: core.Request{Model: "llama"}}, helper("eu")
 	full.Budget = 0
 	mayQueue := func(s *Spiller, now time.Time) bool {
 		s.Heard(now, rowFrom("us", "llama", full))
@@ -73,8 +73,8 @@ func TestNoRequestJoinsTheQueueOfASilentOrRefusingRegion(t *testing.T) {
 }
 
 func TestOnlyACurrentTargetHelpsRequestsOfNormalPriority(t *testing.T) {
-	s, req := usAgent("us/a", known(nil)), core.Request{Model: "llama"}
-	if !describeEU(s, epoch, req).Helps || describeEU(s, epoch, core.Request{Model: "llama", Class: core.ClassLow}).Helps {
+	s, req := usAgent("us/a", known(nil)), core.Query{Request: core.Request{Model: "llama"}}
+	if !describeEU(s, epoch, req).Helps || describeEU(s, epoch, core.Query{Request: core.Request{Model: "llama", Class: core.ClassLow}}).Helps {
 		t.Error("want help only for the request of normal priority")
 	}
 	if targets, areCurrent := s.Targets(at(4000), &req, nil); areCurrent || targets[0].Helps {
@@ -92,7 +92,7 @@ func BenchmarkTargets(b *testing.B) {
 		fleet := known(places)()
 		s := usAgent("us/a", func() core.Snapshot { return fleet })
 		s.Heard(epoch, rowFrom("us", "llama", helper("r1"), helper("r2"), helper("r3"), helper("r4")))
-		req, into := core.Request{Model: "llama"}, make([]soonest.Region, 0, 4)
+		req, into := core.Query{Request: core.Request{Model: "llama"}}, make([]soonest.Region, 0, 4)
 		b.Run(fmt.Sprint(size, " regions"), func(b *testing.B) {
 			for b.Loop() {
 				s.Targets(epoch, &req, into)

@@ -32,7 +32,7 @@ func withAdapters(t *testing.T, adapters map[core.RegionID][]core.ModelName) *Sp
 // leases returns the regions in which a model gets slots, until it gets no more.
 func leases(s *Spiller, ms int, m core.ModelName) (out []core.RegionID) {
 	for {
-		lease, ok := s.Spill(at(ms), core.Request{Model: m}, false)
+		lease, ok := s.Spill(at(ms), core.Query{Request: core.Request{Model: m}}, false)
 		if !ok {
 			return out
 		}
@@ -79,7 +79,7 @@ func TestOwnRowPrevailsUntilWithdrawn(t *testing.T) {
 func TestAdaptersSpillWithoutDirectors(t *testing.T) {
 	s := withAdapters(t, map[core.RegionID][]core.ModelName{"ap": {"law", "sql"}})
 	s.Replan(at(0))
-	if got := leases(s, 1, "sql"); len(got) == 0 || got[0] != "ap" || s.Offered(at(1), at(0), core.Request{Model: "sql"}) {
+	if got := leases(s, 1, "sql"); len(got) == 0 || got[0] != "ap" || s.Offered(at(1), at(0), core.Query{Request: core.Request{Model: "sql"}}) {
 		t.Errorf("got slots in %v, want some in ap that no director has offered", got)
 	}
 }
@@ -87,7 +87,7 @@ func TestAdaptersSpillWithoutDirectors(t *testing.T) {
 func TestAnyRowConfirmsTheOthers(t *testing.T) {
 	s := withAdapters(t, nil)
 	s.Heard(at(0), rowFrom("us", "llama", room("eu", 1)))
-	req := core.Request{Model: "llama"}
+	req := core.Query{Request: core.Request{Model: "llama"}}
 	if s.Offered(at(6000), at(3000), req) {
 		t.Error("offered although the directors are silent")
 	}
@@ -114,7 +114,7 @@ func TestLocalAdapterHasOnlyItsOwnTargets(t *testing.T) {
 	s := withAdapters(t, map[core.RegionID][]core.ModelName{"us": {"law", "sql"}, "eu": {"sql"}})
 	s.Heard(at(0), rowFrom("us", "llama", room("eu", 1)))
 	for adapter, want := range map[core.ModelName]bool{"law": false, "sql": true} {
-		if got := s.HasTarget(at(1), core.Request{Model: "llama", Adapter: adapter}); got != want {
+		if got := s.HasTarget(at(1), core.Query{Request: core.Request{Model: "llama", Adapter: adapter}}); got != want {
 			t.Errorf("%s has a target: %t, want %t", adapter, got, want)
 		}
 	}

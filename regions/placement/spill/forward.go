@@ -19,7 +19,7 @@ const cautiousRounds = 2
 
 // Forward leases the region in which a request that no local pod can serve takes its turn, or returns false. It prefers a
 // free slot, then the shortest queue, then a region that is drained or stopping, and last one without pods.
-func (s *Spiller) Forward(now time.Time, req core.Request) (*place.QueueLease, bool) {
+func (s *Spiller) Forward(now time.Time, req core.Query) (*place.QueueLease, bool) {
 	scope := s.scopeOf(&req)
 	scope.forwards = true
 	s.mu.Lock()
@@ -36,7 +36,7 @@ func (s *Spiller) Forward(now time.Time, req core.Request) (*place.QueueLease, b
 // forwardLocked returns the target for [Spiller.Forward], or the zero value.
 func (s *Spiller) forwardLocked(now time.Time, scope scope) (to core.SpillTarget, isFull bool) {
 	req, candidates := scope.req, s.candidatesLocked(now, scope)
-	if place.HasState(req) && len(candidates) > 0 { // the choice must depend on neither load nor listings
+	if place.HasState(&req.Request) && len(candidates) > 0 { // the choice must depend on neither load nor listings
 		return slices.MinFunc(candidates, s.byDistance), false
 	}
 	queues := scope.withQueues(candidates)
@@ -50,10 +50,10 @@ func (s *Spiller) forwardLocked(now time.Time, scope scope) (to core.SpillTarget
 		return core.SpillTarget{}, true
 	}
 	cost := func(t core.SpillTarget) int {
-		if s.usageLocked(s.budgetOf(t.Region, nameOf(req))).hasJustRefused(now) {
+		if s.usageLocked(s.budgetOf(t.Region, nameOf(&req.Request))).hasJustRefused(now) {
 			return math.MaxInt // it would otherwise look idle
 		}
-		return s.roundsLocked(req, t.Region)
+		return s.roundsLocked(&req.Request, t.Region)
 	}
 	return slices.MinFunc(queues, func(a, b core.SpillTarget) int { return cmp.Compare(cost(a), cost(b)) }), true
 }
@@ -64,7 +64,7 @@ func (s *Spiller) chooseWithoutQueueLocked(now time.Time, scope scope, candidate
 		return to
 	}
 	for _, t := range candidates {
-		if s.usageLocked(s.budgetOf(t.Region, nameOf(scope.req))).mayAsk(now, scope.req.Class, true) {
+		if s.usageLocked(s.budgetOf(t.Region, nameOf(&scope.req.Request))).mayAsk(now, scope.req.Class, true) {
 			return t
 		}
 	}
@@ -73,7 +73,7 @@ func (s *Spiller) chooseWithoutQueueLocked(now time.Time, scope scope, candidate
 
 // onlyReplacesLocked reports whether a request is within a target's budget only because another has left its queue.
 func (s *Spiller) onlyReplacesLocked(scope scope, t core.SpillTarget) bool {
-	return t.Budget == 0 && scope.holders.IsAble(t.Region) && s.roundsLocked(scope.req, t.Region) > 0
+	return t.Budget == 0 && scope.holders.IsAble(t.Region) && s.roundsLocked(&scope.req.Request, t.Region) > 0
 }
 
 // byDistance orders regions by their locations, which unlike measured round trips do not vary.
@@ -109,17 +109,17 @@ func (s *Spiller) slotsIn(region core.RegionID, req *core.Request) core.MilliSlo
 }
 
 // isCautious reports whether [cautiousRounds] applies to a request.
-func isCautious(req *core.Request) bool {
-	goesAtOnce := req.Replayable || req.Aside || place.IsDuplex(req)
+func isCautious(req *core.Query) bool {
+	goesAtOnce := req.Replayable || req.Aside || place.IsDuplex(&req.Request)
 	return req.LastResort != nil || !goesAtOnce
 }
 
 // holdsBackLocked applies [cautiousRounds].
-func (s *Spiller) holdsBackLocked(req *core.Request, queues []core.SpillTarget) bool {
+func (s *Spiller) holdsBackLocked(req *core.Query, queues []core.SpillTarget) bool {
 	if req.LastResort != nil && len(queues) > 0 {
 		var room core.MilliSlots // other requests do not count, or a job would keep these from their turn
 		for _, t := range queues {
-			room += cautiousRounds*s.slotsIn(t.Region, req) - s.usageLocked(s.budgetOf(t.Region, nameOf(req))).withResort
+			room += cautiousRounds*s.slotsIn(t.Region, &req.Request) - s.usageLocked(s.budgetOf(t.Region, nameOf(&req.Request))).withResort
 		}
 		return room <= 0
 	}
@@ -127,12 +127,12 @@ func (s *Spiller) holdsBackLocked(req *core.Request, queues []core.SpillTarget) 
 		return false
 	}
 	return !slices.ContainsFunc(queues, func(t core.SpillTarget) bool {
-		return !s.hasPods(t.Region, req) || s.roundsLocked(req, t.Region) < cautiousRounds
+		return !s.hasPods(t.Region, req) || s.roundsLocked(&req.Request, t.Region) < cautiousRounds
 	})
 }
 
-func (s *Spiller) hasPods(region core.RegionID, req *core.Request) bool {
-	return roster.HasPods(s.followers(), s.opts.Snapshot().Region(region), nameOf(req))
+func (s *Spiller) hasPods(region core.RegionID, req *core.Query) bool {
+	return roster.HasPods(s.followers(), s.opts.Snapshot().Region(region), nameOf(&req.Request))
 }
 
 // withQueues removes the regions without a listing, which get requests only for free slots.
@@ -143,7 +143,7 @@ func (c scope) withQueues(candidates []core.SpillTarget) []core.SpillTarget {
 // candidatesLocked returns the regions to which a request could be forwarded: the directors' targets, or else the last copies.
 func (s *Spiller) candidatesLocked(now time.Time, scope scope) []core.SpillTarget {
 	req, same := scope.req, s.sameAs(*scope.req)
-	row, isPlanned := s.rowLocked(now, nameOf(req))
+	row, isPlanned := s.rowLocked(now, nameOf(&req.Request))
 	var targets, serving, podless []core.SpillTarget
 	for _, t := range scope.targets(&row) {
 		if same(t.Region) && !s.failedLocked(t.Region, now) {
@@ -167,7 +167,7 @@ func (s *Spiller) candidatesLocked(now time.Time, scope scope) []core.SpillTarge
 	}
 	slices.SortFunc(serving, s.byDistance)
 	slices.SortFunc(podless, s.byDistance)
-	mayFallBack := place.IsDuplex(req) && req.MaxWait > 0 // but not once it has been sent
+	mayFallBack := place.IsDuplex(&req.Request) && req.MaxWait > 0 // but not once it has been sent
 	awaitsPodsHere := scope.holders.IsAble(s.opts.Region) || mayFallBack || req.LastResort != nil
 	skipsPodless := awaitsPodsHere && !req.Aside // that may just have got a pod, and answers at once
 	if len(serving) > 0 || skipsPodless {
@@ -190,7 +190,7 @@ func (s *Spiller) holdersOf(now time.Time, scope scope) iter.Seq[*core.Region] {
 
 // Expects reports whether [Spiller.Forward] will later have a region for a request: one is working
 // through earlier requests, or its agent is restarting.
-func (s *Spiller) Expects(now time.Time, req core.Request) bool {
+func (s *Spiller) Expects(now time.Time, req core.Query) bool {
 	scope := s.scopeOf(&req)
 	scope.forwards = true
 	s.mu.Lock()
@@ -204,14 +204,14 @@ func (s *Spiller) Expects(now time.Time, req core.Request) bool {
 	}
 	// A region counts even if it has room by now, because the queue notices that only at its next poll.
 	isWorking := func(t core.SpillTarget) bool {
-		return s.hasPods(t.Region, &req) && s.usageLocked(s.budgetOf(t.Region, nameOf(&req))).inFlight > 0
+		return s.hasPods(t.Region, &req) && s.usageLocked(s.budgetOf(t.Region, nameOf(&req.Request))).inFlight > 0
 	}
 	return isCautious(&req) && slices.ContainsFunc(scope.withQueues(s.candidatesLocked(now, scope)), isWorking)
 }
 
 // HasRoom reports whether a target has a free slot for the request.
-func (s *Spiller) HasRoom(now time.Time, req core.Request) bool {
-	row, _ := s.Row(now, nameOf(&req))
+func (s *Spiller) HasRoom(now time.Time, req core.Query) bool {
+	row, _ := s.Row(now, nameOf(&req.Request))
 	for _, t := range s.scopeOf(&req).targets(&row) {
 		if t.Budget > 0 {
 			return true

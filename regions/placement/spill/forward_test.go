@@ -28,7 +28,7 @@ func checkLastCopy(t *testing.T, isDescribed bool) {
 	for end, want := range map[core.End]bool{core.EndPodLost: true, core.EndNotStarted: false} {
 		s := usAgent("us/a", func() core.Snapshot { return fleet })
 		s.opts.Names = func() *names.Table { return table }
-		req := core.Request{Model: "llama"}
+		req := core.Query{Request: core.Request{Model: "llama"}}
 		lease, ok := s.Forward(epoch, req)
 		if !ok {
 			t.Fatal("the drained region takes no request")
@@ -42,7 +42,7 @@ func checkLastCopy(t *testing.T, isDescribed bool) {
 }
 
 func TestSequenceKeepsItsRegionWhileOthersAreUpgraded(t *testing.T) {
-	step := core.Request{Model: "llama", State: core.State{Kind: core.StateSequence, ID: "7"}}
+	step := core.Query{Request: core.Request{Model: "llama", State: core.State{Kind: core.StateSequence, ID: "7"}}}
 	for _, upgraded := range [][]core.RegionID{nil, {"eu"}, {"jp"}, {"eu", "jp"}} {
 		table := names.Build(names.Sources{Agents: []names.Source{
 			{Region: "eu", Listing: onlyLlama, Described: slices.Contains(upgraded, "eu")},
@@ -83,7 +83,7 @@ func twoRemoteRegions(pods core.PodCounts) *Spiller {
 // A queued request's deadline can fall between the end of another request and the next poll of the queue.
 func TestBusyRegionsAreExpectedWhenRoomAppears(t *testing.T) {
 	s := twoRemoteRegions(core.PodCounts{Ready: 1})
-	req := core.Request{Model: "llama"}
+	req := core.Query{Request: core.Request{Model: "llama"}}
 	var running []*place.QueueLease
 	for range 10 {
 		if lease, ok := s.Forward(epoch, req); ok {
@@ -93,10 +93,10 @@ func TestBusyRegionsAreExpectedWhenRoomAppears(t *testing.T) {
 	if len(running) != 2*cautiousRounds {
 		t.Fatalf("two regions of one slot got %d requests", len(running))
 	}
-	if s.Expects(epoch, core.Request{Model: "llama", Replayable: true}) {
+	if s.Expects(epoch, core.Query{Request: core.Request{Model: "llama", Replayable: true}}) {
 		t.Error("a request that is never held back may wait here")
 	}
-	if !s.Expects(epoch, core.Request{Model: "llama", Not: []core.RegionID{"jp"}}) {
+	if !s.Expects(epoch, core.Query{Request: core.Request{Model: "llama"}, Not: []core.RegionID{"jp"}}) {
 		t.Error("the last region is not expected")
 	}
 	for ended, lease := range running {
@@ -125,7 +125,7 @@ func TestOnlyRegionsThatReportPodsAreExpected(t *testing.T) {
 		"without pods": {},
 		"stalled":      {pods: core.PodCounts{Ready: 1}, silence: 2 * time.Minute},
 	} {
-		for _, req := range []core.Request{{Model: "llama"}, {Model: "llama", Replayable: true, LastResort: fullProvider{}}} {
+		for _, req := range []core.Query{{Request: core.Request{Model: "llama"}}, {Request: core.Request{Model: "llama", Replayable: true}, LastResort: fullProvider{}}} {
 			s := twoRemoteRegions(c.pods)
 			if _, ok := s.Forward(epoch, req); !ok {
 				t.Fatalf("%s: the first request is held back", name)
@@ -142,7 +142,7 @@ func TestRemovedModelIsFreedAfterItsLastRequest(t *testing.T) {
 	s := usAgent("us/a", func() core.Snapshot { return core.NewSnapshot(nil) })
 	s.opts.Names = func() *names.Table { return table }
 	s.Heard(epoch, rowFrom("us", "llama", room("eu", 1)))
-	lease, ok := s.Spill(epoch, core.Request{Model: "llama"}, true)
+	lease, ok := s.Spill(epoch, core.Query{Request: core.Request{Model: "llama"}}, true)
 	if !ok {
 		t.Fatal("the request did not spill")
 	}

@@ -22,8 +22,8 @@ func MayBeUp(peer *core.Region, now time.Time) bool {
 // Replaced reports whether the plan moves all of this region's clients for the request's model, and another region that
 // the request may use can serve them. A plan that was made before this region's trouble began does not move them,
 // so regions that fail together do not count on each other.
-func (s *Spiller) Replaced(now time.Time, req core.Request) bool {
-	row, _ := s.Row(now, nameOf(&req))
+func (s *Spiller) Replaced(now time.Time, req core.Query) bool {
+	row, _ := s.Row(now, nameOf(&req.Request))
 	for range s.scopeOf(&req).targets(&row) {
 		return row.Leave == core.Whole
 	}
@@ -31,11 +31,11 @@ func (s *Spiller) Replaced(now time.Time, req core.Request) bool {
 }
 
 // HasWorkingTarget reports whether the request's model has a target that is not known to be silent or failing.
-func (s *Spiller) HasWorkingTarget(now time.Time, req core.Request) bool {
-	row, _ := s.Row(now, nameOf(&req))
+func (s *Spiller) HasWorkingTarget(now time.Time, req core.Query) bool {
+	row, _ := s.Row(now, nameOf(&req.Request))
 	same := s.sameAs(req)
 	for _, t := range s.scopeOf(&req).targets(&row) {
-		if same(t.Region) && s.HealthOf(t.Region, nameOf(&req)) == evict.Working {
+		if same(t.Region) && s.HealthOf(t.Region, nameOf(&req.Request)) == evict.Working {
 			return true
 		}
 	}
@@ -51,9 +51,9 @@ func (s *Spiller) HealthOf(region core.RegionID, model core.ModelName) evict.Hea
 }
 
 // Offered reports whether a director has named a target for the request, or confirmed it, after the given time.
-func (s *Spiller) Offered(now, after time.Time, req core.Request) bool {
+func (s *Spiller) Offered(now, after time.Time, req core.Query) bool {
 	s.mu.Lock()
-	row, directed := s.directedLocked(now, nameOf(&req))
+	row, directed := s.directedLocked(now, nameOf(&req.Request))
 	confirmed := s.heard.After(after)
 	s.mu.Unlock()
 	for range s.scopeOf(&req).targets(&row) {

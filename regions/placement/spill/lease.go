@@ -18,14 +18,14 @@ func (s *Spiller) usageLocked(k target) *usage {
 
 func (s *Spiller) claimLocked(now time.Time, t *core.SpillTarget, scope scope) *Lease {
 	req := scope.req
-	l := &Lease{spiller: s, target: *t, budget: s.budgetOf(t.Region, nameOf(req)), low: req.Class < core.ClassNormal, sent: now}
+	l := &Lease{spiller: s, target: *t, budget: s.budgetOf(t.Region, nameOf(&req.Request)), low: req.Class < core.ClassNormal, sent: now}
 	l.foreign = scope.holders.IsUnable(s.opts.Region)
 	l.hasResort = req.LastResort != nil
 	l.link = s.linkLocked(t.Region)
 	if l.link.begin(now, &l.upload, req.BodyBytes) {
 		s.usageLocked(l.budget).uploading += core.Slots(1)
 	}
-	l.recordPromptLocked(now, req)
+	l.recordPromptLocked(now, &req.Request)
 	l.countLocked(now, core.Slots(1))
 	return l
 }

@@ -40,7 +40,9 @@ func (l *linkToEU) run(d time.Duration, bodyBytes int) {
 	}
 }
 
-func withBody(bytes int) core.Request { return core.Request{Model: "llama", BodyBytes: bytes} }
+func withBody(bytes int) core.Query {
+	return core.Query{Request: core.Request{Model: "llama"}, BodyBytes: bytes}
+}
 
 func (l *linkToEU) describe(bodyBytes int) soonest.Region {
 	return describeEU(l.Spiller, l.now, withBody(bodyBytes))

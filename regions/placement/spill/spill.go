@@ -121,7 +121,7 @@ func (s *Spiller) countLocked(now time.Time, row core.SpillRow) {
 // are spent, it picks the target that is proportionally least over budget; a full region rejects
 // the request before starting it. A resumed request goes only to regions with the same model
 // fingerprint.
-func (s *Spiller) Spill(now time.Time, req core.Request, must bool) (place.SpillLease, bool) {
+func (s *Spiller) Spill(now time.Time, req core.Query, must bool) (place.SpillLease, bool) {
 	scope := s.scopeOf(&req)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -135,18 +135,18 @@ func (s *Spiller) Spill(now time.Time, req core.Request, must bool) (place.Spill
 // chooseLocked returns the target for [Spiller.Spill], or the zero value.
 func (s *Spiller) chooseLocked(now time.Time, scope scope, must bool) core.SpillTarget {
 	req, same := scope.req, s.sameAs(*scope.req)
-	row, _ := s.rowLocked(now, nameOf(req))
+	row, _ := s.rowLocked(now, nameOf(&req.Request))
 	var best, least core.SpillTarget // Region is empty until one is found
 	cached := 0                      // prompt bytes that best probably has
 	var over core.MilliSlots         // load of least, in permille of its budget
 	for i, t := range scope.targets(&row) {
-		if !same(t.Region) || s.failedLocked(t.Region, now) || !s.usageLocked(s.budgetOf(t.Region, nameOf(req))).mayAsk(now, req.Class, must) {
+		if !same(t.Region) || s.failedLocked(t.Region, now) || !s.usageLocked(s.budgetOf(t.Region, nameOf(&req.Request))).mayAsk(now, req.Class, must) {
 			continue
 		}
-		would := s.usageLocked(s.budgetOf(t.Region, nameOf(req))).withOneMore()
+		would := s.usageLocked(s.budgetOf(t.Region, nameOf(&req.Request))).withOneMore()
 		budget := partOf(t.Budget, s.index+i, s.agents)
 		if would <= budget {
-			if n := s.opts.Prefixes.Find(now, holder(t.Region), req).Whole.Bytes; best.Region == "" || n > cached {
+			if n := s.opts.Prefixes.Find(now, holder(t.Region), &req.Request).Whole.Bytes; best.Region == "" || n > cached {
 				best, cached = t, n
 			}
 			continue
@@ -166,11 +166,11 @@ func holder(id core.RegionID) string { return "region " + string(id) }
 
 // HasTarget reports whether the request may be sent to some reachable region, even if
 // that region is full at the moment.
-func (s *Spiller) HasTarget(now time.Time, req core.Request) bool {
+func (s *Spiller) HasTarget(now time.Time, req core.Query) bool {
 	same, scope := s.sameAs(req), s.scopeOf(&req)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	row, _ := s.rowLocked(now, nameOf(&req))
+	row, _ := s.rowLocked(now, nameOf(&req.Request))
 	for _, t := range scope.targets(&row) {
 		if same(t.Region) && !s.failedLocked(t.Region, now) {
 			return true
@@ -181,7 +181,7 @@ func (s *Spiller) HasTarget(now time.Time, req core.Request) bool {
 
 // sameAs returns a filter for regions that can resume req: those whose latest status shows its
 // fingerprint on all of the model's pods.
-func (s *Spiller) sameAs(req core.Request) func(core.RegionID) bool {
+func (s *Spiller) sameAs(req core.Query) func(core.RegionID) bool {
 	if req.Same == (core.Fingerprint{}) {
 		return func(core.RegionID) bool { return true }
 	}
@@ -191,7 +191,7 @@ func (s *Spiller) sameAs(req core.Request) func(core.RegionID) bool {
 			if r.Status.Region != id {
 				return false
 			}
-			m := followers.Entry(id, r.Status.Models, nameOf(&req))
+			m := followers.Entry(id, r.Status.Models, nameOf(&req.Request))
 			return m != nil && m.Fingerprint == req.Same
 		})
 	}

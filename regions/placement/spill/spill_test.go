@@ -174,7 +174,7 @@ func TestSpillOverTime(t *testing.T) {
 						m = "llama"
 					}
 					s.Replan(now)
-					lease, ok := s.Spill(now, core.Request{Model: m}, true)
+					lease, ok := s.Spill(now, core.Query{Request: core.Request{Model: m}}, true)
 					got := core.RegionID("none")
 					if ok {
 						got = lease.Region()
@@ -213,7 +213,7 @@ func TestOwnPlanIsRenewed(t *testing.T) {
 		return nil
 	}
 	spill := func(ms int) core.RegionID {
-		lease, ok := s.Spill(at(ms), core.Request{Model: "llama"}, true)
+		lease, ok := s.Spill(at(ms), core.Query{Request: core.Request{Model: "llama"}}, true)
 		if !ok {
 			return "none"
 		}
@@ -283,7 +283,7 @@ func TestSpillKeepsToBudgets(t *testing.T) {
 					want, least = id, over
 				}
 			}
-			lease, ok := s.Spill(epoch, core.Request{Model: "llama"}, true)
+			lease, ok := s.Spill(epoch, core.Query{Request: core.Request{Model: "llama"}}, true)
 			if !ok || lease.Region() != want {
 				t.Fatalf("got %v, want %s of %v with %v used", lease, want, budget, used)
 			}
@@ -310,7 +310,7 @@ func TestConcurrentSpill(t *testing.T) {
 				if i == 0 && k%10 == 0 {
 					s.Heard(now, rowFrom("us", "llama", room("ap", 1), room("eu", 1)))
 				}
-				if lease, ok := s.Spill(now, core.Request{Model: "llama"}, true); ok {
+				if lease, ok := s.Spill(now, core.Query{Request: core.Request{Model: "llama"}}, true); ok {
 					end := core.EndServed
 					if k%50 == i {
 						end = core.EndPodLost
@@ -366,7 +366,7 @@ func TestAgentsShareARow(t *testing.T) {
 		for _, s := range agents {
 			s.Divide(at(ms))
 			for {
-				l, ok := s.Spill(at(ms), core.Request{Model: "llama"}, false)
+				l, ok := s.Spill(at(ms), core.Query{Request: core.Request{Model: "llama"}}, false)
 				if !ok {
 					break
 				}
@@ -416,7 +416,7 @@ func TestAFullRegionIsPassedOver(t *testing.T) {
 		{249, "llama", core.EndServed, "ap"},
 		{250, "llama", core.EndServed, "eu"},
 	} {
-		l, ok := s.Spill(at(step.at), core.Request{Model: step.m}, false)
+		l, ok := s.Spill(at(step.at), core.Query{Request: core.Request{Model: step.m}}, false)
 		if !ok || l.Region() != step.want {
 			t.Errorf("at %d ms %s goes to %v, want %s", step.at, step.m, l, step.want)
 			continue
@@ -446,7 +446,7 @@ func TestSpillRespectsRegionRestriction(t *testing.T) {
 	s := usAgent("us/a", known(nil))
 	s.Heard(at(0), rowFrom("us", "llama", room("ap", 9), room("eu", 0)))
 	for only, want := range map[core.RegionID]core.RegionID{"eu": "eu", "sa": ""} {
-		lease, ok := s.Spill(at(1), core.Request{Model: "llama", Only: []core.RegionID{only}}, true)
+		lease, ok := s.Spill(at(1), core.Query{Request: core.Request{Model: "llama", Only: []core.RegionID{only}}}, true)
 		if ok != (want != "") || ok && lease.Region() != want {
 			t.Errorf("one that only %s may serve is sent on: %v", only, ok)
 		}
@@ -466,7 +466,7 @@ func TestConversationReturnsToItsRegion(t *testing.T) {
 		{9, 0, []uint64{1, 2, 3, 6}, "eu"}, // a cached prefix does not override a budget
 	} {
 		s.Heard(epoch, rowFrom("us", "llama", room("eu", step.eu), room("ap", step.ap)))
-		lease, ok := s.Spill(epoch, core.Request{Model: "llama", Prefix: step.blocks}, false)
+		lease, ok := s.Spill(epoch, core.Query{Request: core.Request{Model: "llama", Prefix: step.blocks}}, false)
 		if !ok || lease.Region() != step.want {
 			t.Fatalf("step %d: got %+v, want %s", i, lease, step.want)
 		}

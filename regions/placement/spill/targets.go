@@ -10,16 +10,16 @@ import (
 
 // scope decides which targets of a row one request may use.
 type scope struct {
-	req      *core.Request
+	req      *core.Query
 	fleet    core.Snapshot
 	permits  names.Scope
 	holders  names.Holders
 	forwards bool // no local pod can serve the request
 }
 
-func (s *Spiller) scopeOf(req *core.Request) scope {
+func (s *Spiller) scopeOf(req *core.Query) scope {
 	permits := names.NewScope(req.Only, req.Residency, s.geographiesOf)
-	return scope{req: req, fleet: s.opts.Snapshot(), permits: permits, holders: s.opts.Names().Holders(req, permits)}
+	return scope{req: req, fleet: s.opts.Snapshot(), permits: permits, holders: s.opts.Names().Holders(&req.Request, permits)}
 }
 
 // targets yields the request's targets, best first, with their positions in the row. Each target that the request's

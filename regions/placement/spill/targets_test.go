@@ -28,16 +28,16 @@ func TestTargetsAreChosenAfterRestrictions(t *testing.T) {
 	}
 	s.Heard(at(0), *received)
 	for name, c := range map[string]struct {
-		req  core.Request
+		req  core.Query
 		want core.RegionID
 	}{
-		"unrestricted":           {core.Request{}, "a"},
-		"only the nearest four":  {core.Request{Not: []core.RegionID{"a", "b", "c", "d"}}, ""},
-		"geography":              {core.Request{Residency: "eu"}, "f"},
-		"after a failure":        {core.Request{Residency: "eu", Not: []core.RegionID{"f"}}, "g"},
-		"regions":                {core.Request{Only: []core.RegionID{"us", "e"}}, "e"},
-		"regions and geography":  {core.Request{Only: []core.RegionID{"e", "g"}, Residency: "eu"}, "g"},
-		"geography without pods": {core.Request{Residency: "eu;de"}, ""},
+		"unrestricted":           {core.Query{}, "a"},
+		"only the nearest four":  {core.Query{Not: []core.RegionID{"a", "b", "c", "d"}}, ""},
+		"geography":              {core.Query{Request: core.Request{Residency: "eu"}}, "f"},
+		"after a failure":        {core.Query{Request: core.Request{Residency: "eu"}, Not: []core.RegionID{"f"}}, "g"},
+		"regions":                {core.Query{Request: core.Request{Only: []core.RegionID{"us", "e"}}}, "e"},
+		"regions and geography":  {core.Query{Request: core.Request{Only: []core.RegionID{"e", "g"}, Residency: "eu"}}, "g"},
+		"geography without pods": {core.Query{Request: core.Request{Residency: "eu;de"}}, ""},
 	} {
 		c.req.Model = "llama"
 		lease, ok := s.Spill(at(1), c.req, true)

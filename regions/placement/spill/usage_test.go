@@ -12,7 +12,7 @@ import (
 // budget.
 func TestBudgetExcludesReportedLoad(t *testing.T) {
 	s := usAgent("us/a", func() core.Snapshot { return core.Snapshot{} })
-	req := core.Request{Model: "llama"}
+	req := core.Query{Request: core.Request{Model: "llama"}}
 	var leases []place.SpillLease
 	spill := func(ms int) (n int) {
 		for {

@@ -16,7 +16,7 @@ func TestTargetsFollowARolloutOfOtherWeights(t *testing.T) {
 	var table *names.Table
 	s := usAgent("us/a", known(nil))
 	s.opts.Names = func() *names.Table { return table }
-	req := core.Request{Model: "llama"}
+	req := core.Query{Request: core.Request{Model: "llama"}}
 	for _, step := range []struct {
 		path    string
 		isOther bool

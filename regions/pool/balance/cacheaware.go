@@ -65,14 +65,14 @@ const (
 )
 
 // Select implements [Selector].
-func (CacheAware) Select(now time.Time, req core.Request, among []Candidate) int {
+func (CacheAware) Select(now time.Time, req core.Query, among []Candidate) int {
 	switch {
 	case len(req.Prefix) == 0:
 		return LeastConnections{}.Select(now, req, among)
 	case !anyCached(among):
 		return emptiestLike(among, LeastConnections{}.Select(now, req, among))
 	default:
-		p := newPlacement(&req, among)
+		p := newPlacement(&req.Request, among)
 		return cheapest(among, p.cost)
 	}
 }

@@ -19,7 +19,7 @@ func TestCacheAwareIsLeastConnectionsWithNothingCached(t *testing.T) {
 				Prefill: number(), RecentBytes: number(), ServiceBytes: number(), Parallel: number(),
 			}
 		}
-		req := core.Request{Prefix: []uint64{1}, PromptBytes: number(), Streams: rapid.Bool().Draw(t, "streams")}
+		req := core.Query{Request: core.Request{Prefix: []uint64{1}, PromptBytes: number(), Streams: rapid.Bool().Draw(t, "streams")}}
 		if got, want := (CacheAware{}).Select(time.Time{}, req, among), (LeastConnections{}).Select(time.Time{}, req, among); got != want {
 			t.Fatalf("got candidate %d, want %d", got, want)
 		}
@@ -48,7 +48,7 @@ func TestTextIsCopiedWhereThatEvensOutTheUse(t *testing.T) {
 		other := holder
 		holder.InFlight, holder.RecentBytes, holder.Cached = 10, c.onHolder, 50_000
 		other.InFlight, other.RecentBytes, other.Prefill = 4, c.onOther, c.unread
-		req := core.Request{Prefix: []uint64{1}, PromptBytes: 52_000}
+		req := core.Query{Request: core.Request{Prefix: []uint64{1}, PromptBytes: 52_000}}
 		if copied := (CacheAware{}).Select(time.Time{}, req, []Candidate{holder, other}) == 1; copied != c.wantCopy {
 			t.Errorf("%s: copied is %t", name, copied)
 		}
@@ -66,7 +66,7 @@ func TestNewTextGoesToTheEmptiestOfEqualIdlePods(t *testing.T) {
 		"smaller": {Candidate{ModelSlots: core.Slots(1)}, 0},
 		"slower":  {Candidate{ModelSlots: core.Slots(2), Pace: 2 * core.Whole}, 0},
 	} {
-		req := core.Request{Prefix: []uint64{1}, PromptBytes: 200}
+		req := core.Query{Request: core.Request{Prefix: []uint64{1}, PromptBytes: 200}}
 		if got := (CacheAware{}).Select(time.Time{}, req, []Candidate{used, c.empty}); got != c.want {
 			t.Errorf("%s: got candidate %d, want %d", name, got, c.want)
 		}

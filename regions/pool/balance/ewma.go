@@ -21,7 +21,7 @@ func NewPeakEWMA(rng *rand.Rand) *PeakEWMA { return &PeakEWMA{rng} }
 const unknownCost = 1e12
 
 // Select implements [Selector].
-func (p *PeakEWMA) Select(now time.Time, _ core.Request, among []Candidate) int {
+func (p *PeakEWMA) Select(now time.Time, _ core.Query, among []Candidate) int {
 	if len(among) == 1 {
 		return 0
 	}

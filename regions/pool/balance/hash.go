@@ -17,17 +17,17 @@ import (
 type Hash struct {
 	// Key returns the hash of the request's affinity key. Requests without one
 	// use [LeastConnections].
-	Key func(core.Request) (key uint64, has bool)
+	Key func(core.Query) (key uint64, has bool)
 }
 
-func clientKey(r core.Request) (uint64, bool) {
+func clientKey(r core.Query) (uint64, bool) {
 	a := r.Client.As16() // IPv4 is mapped into IPv6
 	return xxhash.Sum64(a[:]), r.Client.IsValid()
 }
 
-func uriKey(r core.Request) (uint64, bool) { return xxhash.Sum64String(r.URI), r.URI != "" }
+func uriKey(r core.Query) (uint64, bool) { return xxhash.Sum64String(r.URI), r.URI != "" }
 
-func affinityKey(r core.Request) (uint64, bool) {
+func affinityKey(r core.Query) (uint64, bool) {
 	return xxhash.Sum64String(r.Affinity), r.Affinity != ""
 }
 
@@ -36,7 +36,7 @@ func affinityKey(r core.Request) (uint64, bool) {
 const boundNum, boundDen = 5, 4
 
 // Select implements [Selector].
-func (h Hash) Select(now time.Time, req core.Request, among []Candidate) int {
+func (h Hash) Select(now time.Time, req core.Query, among []Candidate) int {
 	key, has := h.Key(req)
 	if !has {
 		return LeastConnections{}.Select(now, req, among)

@@ -24,7 +24,7 @@ const hotQuantile = 0.84
 func NewLanes() *Lanes { return &Lanes{} }
 
 // Select implements [Selector].
-func (l *Lanes) Select(now time.Time, _ core.Request, among []Candidate) int {
+func (l *Lanes) Select(now time.Time, _ core.Query, among []Candidate) int {
 	l.loads = l.loads[:0]
 	for i := range among {
 		l.loads = append(l.loads, relativeLoad(&among[i]))

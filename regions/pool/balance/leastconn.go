@@ -21,7 +21,7 @@ import (
 type LeastConnections struct{}
 
 // Select implements [Selector].
-func (LeastConnections) Select(_ time.Time, req core.Request, among []Candidate) int {
+func (LeastConnections) Select(_ time.Time, req core.Query, among []Candidate) int {
 	own := max(1, req.PromptBytes)
 	return cheapest(among, func(c *Candidate) float64 {
 		reading := own

@@ -33,7 +33,7 @@ func newFleet(paces ...core.Permille) *fleet {
 // send gives one request to a pod, which is answered at once but held if hold is
 // true.
 func (f *fleet) send(now time.Time, s Selector, hold bool) int {
-	i := s.Select(now, core.Request{}, f.among)
+	i := s.Select(now, core.Query{}, f.among)
 	c := &f.among[i]
 	f.claim++
 	c.LastClaim = f.claim
@@ -112,7 +112,7 @@ func TestLoadCountsAtOnce(t *testing.T) {
 			f.got[i] = 0
 		}
 		for range 40 {
-			i := s.Select(at(time.Second), core.Request{}, f.among)
+			i := s.Select(at(time.Second), core.Query{}, f.among)
 			f.among[i].InFlight++
 			f.among[i].ModelInFlight++
 			f.among[i].Record.Claimed()
@@ -139,7 +139,7 @@ func TestNewPodGetsOneRequest(t *testing.T) {
 		f.among[2].InFlight, f.among[2].ModelInFlight = 1, 1
 		got := 0
 		for range 60 {
-			if i := s.Select(at(time.Second), core.Request{}, f.among); i == 1 {
+			if i := s.Select(at(time.Second), core.Query{}, f.among); i == 1 {
 				got++
 				f.among[1].InFlight, f.among[1].ModelInFlight = 1, 1
 				f.among[1].Record.Claimed()
@@ -157,7 +157,7 @@ func TestSlowPodGetsLessLoad(t *testing.T) {
 	all[1].Pace, all[2].Pace = 3000, 1000
 	got := [3]int{}
 	for range 49 {
-		i := LeastConnections{}.Select(epoch, core.Request{}, all)
+		i := LeastConnections{}.Select(epoch, core.Query{}, all)
 		all[i].InFlight++
 		all[i].ModelInFlight++
 		got[i]++
@@ -175,7 +175,7 @@ func TestRandomTieBreak(t *testing.T) {
 		all[i].Draw = uint32((i + 2) % 4)
 	}
 	for name, s := range map[string]Selector{"least-connections": LeastConnections{}, "round-robin": RoundRobin{}} {
-		if got := s.Select(epoch, core.Request{}, all); got != 2 {
+		if got := s.Select(epoch, core.Query{}, all); got != 2 {
 			t.Errorf("%s: %d, want the one that was drawn first", name, got)
 		}
 	}
@@ -188,7 +188,7 @@ func TestHashOnAffinity(t *testing.T) {
 	}
 	all, homes := candidates(8, 8), map[int]bool{}
 	for k := range 100 {
-		req := core.Request{Affinity: fmt.Sprint("session-", k), URI: "/a"}
+		req := core.Query{Request: core.Request{URI: "/a"}, Affinity: fmt.Sprint("session-", k)}
 		home := s.Select(epoch, req, all)
 		req.URI = "/b"
 		if again := s.Select(at(time.Hour), req, all); again != home {
@@ -200,7 +200,7 @@ func TestHashOnAffinity(t *testing.T) {
 		t.Errorf("%d of 8 pods are used", len(homes))
 	}
 	all[3].InFlight, all[3].ModelInFlight = 7, 7
-	if got := s.Select(epoch, core.Request{}, all); got == 3 {
+	if got := s.Select(epoch, core.Query{}, all); got == 3 {
 		t.Error("a request without affinity must go to the least loaded pod")
 	}
 }
@@ -213,7 +213,7 @@ func TestHashMovesFewKeys(t *testing.T) {
 	moved := 0
 	const keys = 4000
 	for k := range keys {
-		req := core.Request{Affinity: fmt.Sprint(k)}
+		req := core.Query{Affinity: fmt.Sprint(k)}
 		old, now := s.Select(epoch, req, before), s.Select(epoch, req, after)
 		if old == now {
 			continue
@@ -294,7 +294,7 @@ func BenchmarkSelect(b *testing.B) {
 					all[i].Record.Answered(epoch, core.Permille(900+13*i%200), n)
 				}
 			}
-			req := core.Request{Affinity: "session-7", Client: netip.MustParseAddr("192.0.2.7"), URI: "/v2/models/llama/generate"}
+			req := core.Query{Request: core.Request{Client: netip.MustParseAddr("192.0.2.7"), URI: "/v2/models/llama/generate"}, Affinity: "session-7"}
 			b.ReportAllocs()
 			for b.Loop() {
 				s.Select(epoch, req, all)
@@ -310,14 +310,14 @@ func TestClientAddressHashing(t *testing.T) {
 	for last := range byte(20) {
 		plain := netip.AddrFrom4([4]byte{192, 0, 2, last})
 		mapped := netip.AddrFrom16(plain.As16())
-		if a, b := s.Select(epoch, core.Request{Client: plain}, all), s.Select(epoch, core.Request{Client: mapped}, all); a != b {
+		if a, b := s.Select(epoch, core.Query{Request: core.Request{Client: plain}}, all), s.Select(epoch, core.Query{Request: core.Request{Client: mapped}}, all); a != b {
 			t.Errorf("%v is at pod %d, and mapped at %d", plain, a, b)
 		}
 	}
 	for i := range all {
 		all[i].InFlight, all[i].ModelInFlight = i+1, i+1
 	}
-	if got := s.Select(epoch, core.Request{}, all); got != 0 {
+	if got := s.Select(epoch, core.Query{}, all); got != 0 {
 		t.Errorf("an unknown client went to pod %d, not the least loaded", got)
 	}
 }

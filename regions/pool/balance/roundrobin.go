@@ -12,7 +12,7 @@ import (
 type RoundRobin struct{}
 
 // Select implements [Selector].
-func (RoundRobin) Select(_ time.Time, _ core.Request, among []Candidate) int {
+func (RoundRobin) Select(_ time.Time, _ core.Query, among []Candidate) int {
 	best := 0
 	for i := range among {
 		if older(&among[i], &among[best]) {
@@ -37,7 +37,7 @@ func NewWeighted() *Weighted {
 }
 
 // Select implements [Selector].
-func (w *Weighted) Select(_ time.Time, _ core.Request, among []Candidate) int {
+func (w *Weighted) Select(_ time.Time, _ core.Query, among []Candidate) int {
 	best, total := 0, int64(0)
 	clear(w.next)
 	for i := range among {

@@ -20,7 +20,7 @@ type Selector interface {
 	// Select returns the index of the chosen candidate. among is not empty and
 	// all its entries are eligible. Select runs under the pool's lock, so it
 	// must be fast, and it must not retain the slice.
-	Select(now time.Time, req core.Request, among []Candidate) int
+	Select(now time.Time, req core.Query, among []Candidate) int
 }
 
 // Candidate describes an eligible pod before the request is added to it.

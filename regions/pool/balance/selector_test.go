@@ -42,7 +42,7 @@ func TestRoundRobinTakesTurns(t *testing.T) {
 	all := candidates(3, 8)
 	var got []int
 	for claim := range 7 {
-		i := RoundRobin{}.Select(time.Time{}, core.Request{}, all)
+		i := RoundRobin{}.Select(time.Time{}, core.Query{}, all)
 		all[i].LastClaim = uint64(claim + 1)
 		got = append(got, i)
 		all[i].InFlight++ // load must not affect the choice
@@ -56,7 +56,7 @@ func TestWeightedIsInProportion(t *testing.T) {
 	w, all := NewWeighted(), candidates(3, 1, 2, 5)
 	got := ""
 	for range 16 {
-		got += fmt.Sprint(w.Select(time.Time{}, core.Request{}, all))
+		got += fmt.Sprint(w.Select(time.Time{}, core.Query{}, all))
 	}
 	if n := [3]int{strings.Count(got, "0"), strings.Count(got, "1"), strings.Count(got, "2")}; n != [3]int{2, 4, 10} {
 		t.Errorf("%v of %s, want 2, 4 and 10", n, got)
@@ -74,7 +74,7 @@ func TestHashMovesOnlyRemovedPodKeys(t *testing.T) {
 		h, all := Hash{Key: uriKey}, candidates(n, rapid.SliceOfN(rapid.IntRange(1, 32), n, n).Draw(t, "slots")...)
 		left := append(append([]Candidate{}, all[:gone]...), all[gone+1:]...)
 		for k := range 50 {
-			req := core.Request{URI: fmt.Sprintf("/v2/models/llama?%d", k)}
+			req := core.Query{Request: core.Request{URI: fmt.Sprintf("/v2/models/llama?%d", k)}}
 			before, after := all[h.Select(time.Time{}, req, all)].Pod, left[h.Select(time.Time{}, req, left)].Pod
 			if before != after && before != all[gone].Pod {
 				t.Fatalf("key %d moved from %s to %s, and %s is gone", k, before, after, all[gone].Pod)
@@ -89,7 +89,7 @@ func TestHashIsBounded(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(1, 12).Draw(t, "pods")
 		h, all := Hash{Key: clientKey}, candidates(n, 8)
-		hot := core.Request{Client: netip.MustParseAddr("192.0.2.7")}
+		hot := core.Query{Request: core.Request{Client: netip.MustParseAddr("192.0.2.7")}}
 		for k := range rapid.IntRange(1, 200).Draw(t, "requests") {
 			i := h.Select(time.Time{}, hot, all)
 			all[i].InFlight++
@@ -107,7 +107,7 @@ func TestHashIsFair(t *testing.T) {
 	const keys = 4000
 	n := 0
 	for k := range keys {
-		n += h.Select(time.Time{}, core.Request{URI: fmt.Sprint(k)}, all)
+		n += h.Select(time.Time{}, core.Query{Request: core.Request{URI: fmt.Sprint(k)}}, all)
 	}
 	// 3/4 of 4,000 with a standard deviation of 27.
 	if n < 2850 || n > 3150 {

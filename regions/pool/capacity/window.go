@@ -54,7 +54,7 @@ func (w *window) isDue(now time.Time, admits int, hasGauges bool, signs Signs) b
 // request. A zero duration means that no sign of that kind is expected. If the pod takes longer, its window opens.
 type Signs struct {
 	FirstToken, Completion time.Duration
-	NoText                 bool // see core.Request
+	NoText                 bool // see core.Query
 }
 
 // Held records that a request waits in the gateway because the pod's load has reached size.Admits. opened reports that the

@@ -28,7 +28,7 @@ type exchange struct {
 type attempt struct {
 	*exchange
 	job         job
-	request     core.Request
+	request     core.Query
 	search      place.Search
 	ticket      *admit.Ticket
 	lease       *pool.Lease
@@ -41,7 +41,7 @@ type attempt struct {
 func (g *gateway) send(c call, to listener) (hangUp func()) {
 	x := &exchange{gateway: g, to: to, arrived: g.run.clock.Time()}
 	a := &attempt{exchange: x, job: job{call: c}, request: g.run.request(c)}
-	a.search = place.Search{Places: &g.places, Request: &a.request, BusyWait: g.limits.BusyWaitLimit(a.request)}
+	a.search = place.Search{Places: &g.places, Query: &a.request, BusyWait: g.limits.BusyWaitLimit(a.request.Request)}
 	if c.tenant != nil && c.tenant.entrance == Forwarded {
 		a.arriveForwarded()
 	}
@@ -60,14 +60,11 @@ func (g *gateway) send(c call, to listener) (hangUp func()) {
 	}
 }
 
-func (r *run) request(c call) core.Request {
-	req := core.Request{
+func (r *run) request(c call) core.Query {
+	req := core.Query{Request: core.Request{
 		Model: modelName(c.model), Frontend: core.OpenAI, Key: "job", Replayable: true,
 		Streams: c.streamed, PromptBytes: c.prompt * bytesPerToken,
-	}
-	if r.StatesTimeout {
-		req.Timeout = cmp.Or(r.Timeout, patientTimeout)
-	}
+	}}
 	if c.tenant != nil {
 		req.Key, req.Team = c.tenant.nextKey()
 	}
@@ -94,8 +91,16 @@ func (r *run) request(c call) core.Request {
 
 func (x *exchange) now() time.Time { return x.gateway.run.clock.Time() }
 
-func (a *attempt) queued() core.Request {
-	return a.search.Queued(a.now(), a.gateway.limits.WaitLimit(a.request))
+// statedTimeout returns the timeout that clients tell the gateway, or 0.
+func (r *run) statedTimeout() time.Duration {
+	if !r.StatesTimeout {
+		return 0
+	}
+	return cmp.Or(r.Timeout, patientTimeout)
+}
+
+func (a *attempt) queued() admit.Entry {
+	return a.search.Queued(a.now(), a.gateway.limits.WaitLimit(a.request.Request))
 }
 
 // awaitRoom waits for room in a cache, and then for a slot.
@@ -119,15 +124,15 @@ func (a *attempt) conclude() {
 }
 
 // enter waits for a slot.
-func (a *attempt) enter(req core.Request, try admit.Try) {
+func (a *attempt) enter(req admit.Entry, try admit.Try) {
 	a.count(1)
 	a.wait(core.ForSlot, req, try, a.dispatch)
 }
 
 // wait waits in a queue, as [admit.Admission.Enter] does.
-func (a *attempt) wait(resource core.Resource, req core.Request, try admit.Try, then func(error)) {
+func (a *attempt) wait(resource core.Resource, req admit.Entry, try admit.Try, then func(error)) {
 	queues, poll := a.gateway.queues, a.gateway.limits.PollEvery(resource)
-	req.Awaits = resource
+	req.Awaits, req.Timeout = resource, a.gateway.run.statedTimeout()
 	clock := &a.gateway.run.clock
 	leave := func(_ time.Time, err error) {
 		a.ticket = nil
@@ -159,7 +164,7 @@ func (a *attempt) count(places int) {
 	if a.gateway.run.order == ByTurns {
 		return
 	}
-	a.gateway.queues.Count(a.now(), &a.request, places-a.counted)
+	a.gateway.queues.Count(a.now(), &a.request.Request, places-a.counted)
 	a.counted = places
 }
 
@@ -204,7 +209,7 @@ func (a *attempt) relay() {
 func (a *attempt) complete() {
 	a.prevail()
 	a.lease.Progress().Mark()
-	a.lease.RecordResult(a.now(), &a.request, pool.Served)
+	a.lease.RecordResult(a.now(), &a.request.Request, pool.Served)
 	a.reportWait(false)
 	a.release(core.EndServed)
 	a.to.hit(a.job.cached)
@@ -214,7 +219,7 @@ func (a *attempt) complete() {
 func (a *attempt) reportWait(left bool) {
 	sent := cmp.Or(a.sent, a.now())
 	if queued, ran := sent.Sub(a.arrived), cmp.Or(a.first, a.now().Sub(sent)); queued > 0 {
-		a.gateway.queues.Ended(a.now(), &a.request, queued+ran, ran, left)
+		a.gateway.queues.Ended(a.now(), &a.request.Request, queued+ran, ran, left)
 	}
 }
 
@@ -243,7 +248,7 @@ func (a *attempt) release(end core.End) {
 		}
 		if g.run.Engine.generates() {
 			out.OutputTokens = a.job.tokens
-			g.queues.Served(a.now(), &a.request, &out, int64(a.job.tokens))
+			g.queues.Served(a.now(), &a.request.Request, &out, int64(a.job.tokens))
 		}
 	}
 	out.SawBytes = out.TTFT > 0

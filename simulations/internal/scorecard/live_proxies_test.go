@@ -138,7 +138,7 @@ func (l *live) newRequest(ctx context.Context, c call) *http.Request {
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("Authorization", "Bearer "+l.keys[c.chat])
 	req.Header.Set(callHeader, fmt.Sprint(c.model, c.prompt, c.tokens, c.streamed, c.conversation, c.history, c.document, c.shared))
-	if timeout := l.request(c).Timeout; timeout > 0 {
+	if timeout := l.statedTimeout(); timeout > 0 {
 		req.Header.Set("X-Stainless-Read-Timeout", fmt.Sprint(timeout.Seconds()))
 	}
 	return req

@@ -211,7 +211,7 @@ func flood(bound int, lightKey string) (heavy, light []time.Duration, refused in
 			}
 			ended = true
 		}
-		if ticket, err := lines.Offer(since, core.Request{Model: "llama", Key: key}, since, try, end); ticket == nil {
+		if ticket, err := lines.Offer(since, admit.Entry{Request: core.Request{Model: "llama", Key: key}}, since, try, end); ticket == nil {
 			end(since, err)
 		} else {
 			w.After(o.MaxWait, func() { end(w.Time(), lines.Withdraw(w.Time(), ticket, admit.Late)) })
