@@ -27,11 +27,11 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/agent/scale"
 	"github.com/rhumb-lb/rhumb/regions/agent/signals"
 	"github.com/rhumb-lb/rhumb/regions/caches/hitrate"
-	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/engines/inventory"
 	"github.com/rhumb-lb/rhumb/regions/engines/provider"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
+	"github.com/rhumb-lb/rhumb/regions/placement"
 	"github.com/rhumb-lb/rhumb/regions/placement/spill"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
@@ -42,15 +42,15 @@ import (
 type Agent struct {
 	opts      Options
 	log       *slog.Logger
-	pool      *pool.Pool
-	prefixes  prefix.Index
+	local     *placement.Region
+	pool      *pool.Pool // local.Pool
 	runner    *probe.Runner
 	sleepers  *sleepers // nil unless pods may sleep
 	verdicts  *verdicts
 	canary    *canary
 	signals   *signals.Signals
 	gossip    *gossip.Node   // nil if standalone
-	spill     *spill.Spiller // nil if standalone
+	spill     *spill.Spiller // local.Spill; nil if standalone
 	proxy     *proxy.Proxy
 	peerLinks *link.Links // for the agent's own requests to other regions; nil if standalone
 	gateway   *gateway.Gateway

@@ -60,7 +60,7 @@ func TestConversationsKeepTheirPodAcrossAgents(t *testing.T) {
 		// A report may be lost, so repeat the turn until the second agent has learned of it.
 		rhumbtest.Eventually(t, testTimeout, func() bool {
 			home = one.chatPod(history + "]")
-			return two.prefixes.Find(two.opts.Now(), string(home), &core.Request{Model: "llama", Prefix: h.Blocks()}).Continues
+			return two.local.Prefixes.Find(two.opts.Now(), string(home), &core.Request{Model: "llama", Prefix: h.Blocks()}).Continues
 		}, "the second agent learns where the prompt went")
 		histories, homes = append(histories, history), append(homes, home)
 	}

@@ -112,7 +112,7 @@ func TestCrashUnderLoad(t *testing.T) {
 		}
 	}
 	rhumbtest.Eventually(t, testTimeout, func() bool {
-		return s.proxy.Waiting()["llama"] == 2*each-3*podSlots && f.streaming() >= 3*podSlots/2
+		return s.local.Queue.Waiting()["llama"] == 2*each-3*podSlots && f.streaming() >= 3*podSlots/2
 	}, "all requests are on pods or wait, and the first streams run")
 	crashed := s.pods[1]
 	crashed.Crash()

@@ -54,7 +54,7 @@ func TestGRPCStreamWaitsInAFullRegion(t *testing.T) {
 	if err := cmp.Or(stream.Send(streamRequest("llama", "1", "hello", 3)), stream.CloseSend()); err != nil {
 		t.Fatal(err)
 	}
-	rhumbtest.Eventually(t, testTimeout, func() bool { return eu.proxy.WaitingFor("llama") == 1 }, "the stream waits where its model is")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return eu.local.Queue.WaitingFor("llama") == 1 }, "the stream waits where its model is")
 	if out := us.spill.Out(); len(out) > 0 {
 		t.Errorf("it counts as demand in a region that lacks the model: %v", out)
 	}

@@ -178,7 +178,7 @@ func TestDeadlines(t *testing.T) {
 	}
 	begun := time.Now()
 	second.call("ModelInfer", streamRequest("llama", "2", "hi", 1), "grpc-timeout", "20S")
-	rhumbtest.Eventually(t, testTimeout, func() bool { return s.proxy.Waiting()["llama"] == 1 }, "the second waits")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return s.local.Queue.Waiting()["llama"] == 1 }, "the second waits")
 	if _, text := s.get(s.adminURL("/api/v1/models")); !strings.Contains(text, `"queued":1,`) {
 		t.Errorf("want one queued request, admin API returned %s", text)
 	}

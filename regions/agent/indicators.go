@@ -43,7 +43,7 @@ func (a *Agent) forwardedModels(listed []core.ModelStatus) (out []core.ModelStat
 	for name, arrivals := range a.proxy.Forwarded() {
 		if roster.FindEntry(listed, name) == nil {
 			out = append(out, core.ModelStatus{
-				Name: name, Queued: uint32(min(a.proxy.WaitingFor(name), wire.MaxRequests)), Arrivals: arrivals, Failures: failures[name],
+				Name: name, Queued: uint32(min(a.local.Queue.WaitingFor(name), wire.MaxRequests)), Arrivals: arrivals, Failures: failures[name],
 				SpilledIn: repeats[name], SpilledInFailures: repeatedFailures[name],
 			})
 		}

@@ -31,7 +31,7 @@ type overlapping struct {
 // attach connects o to an agent whose pool exists.
 func (o *overlapping) attach(a *Agent) {
 	o.agent = a
-	o.caches = newCacheCopier(&a.prefixes, a.pool, a.opts.Now)
+	o.caches = newCacheCopier(&a.local.Prefixes, a.pool, a.opts.Now)
 	o.replies = map[string][]quota.Message{}
 }
 

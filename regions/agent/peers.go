@@ -49,12 +49,11 @@ func (a *Agent) share(ctx context.Context) error {
 // flight, and the report's size in bytes.
 func (a *Agent) sharePods() (busy bool, size int) {
 	to := gossip.Audience{Role: gossip.RoleAgent, Region: a.opts.Region}
-	loads, prefixes := a.pool.Loads(), a.prefixes.Unshared()
-	contexts := a.pool.ReportConversations(a.opts.Now())
+	loads, hints := a.pool.Loads(), a.local.Hints(a.opts.Now())
 	if !a.gossip.Heeds(to) {
 		return len(loads) > 0, 0
 	}
-	payload, err := wire.EncodePods(a.opts.Region, loads, wire.Hints{Prefixes: prefixes, Holdings: a.proxy.Holdings(), Contexts: contexts})
+	payload, err := wire.EncodePods(a.opts.Region, loads, hints)
 	if err == nil {
 		err = a.gossip.Publish(gossip.Record{Kind: wire.Kind_PODS, Payload: payload, Audience: to})
 	}
@@ -77,9 +76,7 @@ func (a *Agent) handlePeerReport(r gossip.Received) {
 		a.log.Warn("failed to decode pod loads from peer agent", "from", r.Body.Origin, "error", err)
 		return
 	}
-	a.prefixes.Merge(r.Heard, hints.Prefixes)
-	a.proxy.SetPeer(r.Heard, r.Body.Origin, hints.Holdings)
-	if err := a.pool.MergeConversations(r.Heard, hints.Contexts); err != nil {
+	if err := a.local.MergeHints(r.Heard, r.Body.Origin, hints); err != nil {
 		a.log.Warn("failed to decode conversations from peer agent", "from", r.Body.Origin, "error", err)
 	}
 	a.podsMu.Lock()

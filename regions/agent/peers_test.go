@@ -93,12 +93,12 @@ func TestAgentsSeeEachOthersLoad(t *testing.T) {
 	for i := range 5 {
 		ask(two, fmt.Sprint("two-", i))
 	}
-	rhumbtest.Eventually(t, testTimeout, func() bool { return two.proxy.Waiting()["llama"] == 5 }, "its requests wait")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return two.local.Queue.Waiting()["llama"] == 5 }, "its requests wait")
 	one.Kill() // also ends its requests
 	for _, p := range one.pods {
 		p.Slow(1)
 	}
-	rhumbtest.Eventually(t, testTimeout, func() bool { return two.proxy.Waiting()["llama"] == 0 && !two.full() }, "its requests have the slots of the dead agent")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return two.local.Queue.Waiting()["llama"] == 0 && !two.full() }, "its requests have the slots of the dead agent")
 }
 
 // TestOtherRegionLoadIsIgnored: another region's agent can't take slots here.

@@ -29,7 +29,7 @@ func TestForwardedRequestCountsOnceAndWithItsWait(t *testing.T) {
 		_, _, err := us.do(http.MethodPost, us.url("/v2/models/llama/generate_stream"), prompt("1", 3))
 		done <- err
 	}()
-	rhumbtest.Eventually(t, testTimeout, func() bool { return eu.proxy.WaitingFor("llama") == 1 }, "the request waits where its model is")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return eu.local.Queue.WaitingFor("llama") == 1 }, "the request waits where its model is")
 	modelsOf := func(s *site) []overload.Model { return s.Backends().Pressure[0].Models }
 	if from, to := modelsOf(us), modelsOf(eu); len(from) > 0 || len(to) != 1 || to[0].All() != (overload.Requests{Queued: 1}) {
 		t.Errorf("got %+v and %+v, want one queued request in the second region", from, to)

@@ -26,7 +26,7 @@ func (o *Options) checkProviders() error {
 func (a *Agent) newProviders(log *slog.Logger) *provider.Set {
 	o := &a.opts
 	options := provider.Options{
-		Ledger: a.counts.Ledger, OnFree: a.proxy.Free, Dial: o.Dial, Now: o.Now, Logger: log.With("component", "provider"), Registry: o.Registry,
+		Ledger: a.counts.Ledger, OnFree: a.local.Queue.Free, Dial: o.Dial, Now: o.Now, Logger: log.With("component", "provider"), Registry: o.Registry,
 	}
 	if !o.Standalone {
 		options.LedgerWait = ledgerWait

@@ -167,7 +167,7 @@ func TestRequestReturnsToTheQueueIfTheProviderFails(t *testing.T) {
 				got, _ := s.ask("paid", "20s")
 				result <- got
 			}()
-			rhumbtest.Eventually(t, testTimeout, func() bool { return s.calls.Load() > 0 && s.proxy.WaitingFor("llama") == 1 }, "the request queues again")
+			rhumbtest.Eventually(t, testTimeout, func() bool { return s.calls.Load() > 0 && s.local.Queue.WaitingFor("llama") == 1 }, "the request queues again")
 			before := s.calls.Load()
 			if got, text := s.ask("paid", "50ms"); got != "429 eu-west" || strings.Contains(text, "operator") {
 				t.Errorf("another request got %s: %s", got, text)

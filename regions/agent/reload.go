@@ -45,7 +45,7 @@ func (a *Agent) Reload(o Options) error {
 	o.Changes = nil // see newAccess; the pointers below keep all of o
 	a.configuredEndpoints.Store(&o.Endpoints)
 	a.extraPaths.Store(&o.ExtraPaths)
-	a.proxy.SetQueueLimits(o.Admit)
+	a.local.SetQueueLimits(o.Admit)
 	a.guard.SetLimits(o.connections())
 	a.pool.SetLowShare(o.LowShare)
 	a.proxy.SetLimits(o.Limits)

@@ -14,33 +14,21 @@ import (
 // scaleFacts collects the inputs of the autoscaling metrics.
 func (a *Agent) scaleFacts(now time.Time, models []core.ModelStatus) *scale.Facts {
 	a.clients.Forget(now)
-	out, adapters := map[core.ModelName]core.MilliSlots{}, a.catalog.Load().Adapters
-	var diverted, failover map[core.ModelName]core.MilliSlots
-	var failoverContexts func(time.Time, core.ModelName) uint64
-	if a.spill != nil {
-		failoverContexts = a.spill.FailoverContexts
-		diverted, failover = a.spill.Diverted(now), a.spill.Failover(now)
-		for name, n := range a.spill.Out() {
+	traffic, adapters := a.local.Traffic(now), a.catalog.Load().Adapters
+	byBase := func(load map[core.ModelName]core.MilliSlots) map[core.ModelName]core.MilliSlots {
+		out := map[core.ModelName]core.MilliSlots{}
+		for name, n := range load {
 			out[cmp.Or(adapters[name].Base, name)] += n
 		}
+		return out
 	}
-	lowOut := map[core.ModelName]core.MilliSlots{}
-	if a.spill != nil && a.pool.UsesSpareCapacity(core.ClassLow) {
-		for name, n := range a.spill.LowOut() {
-			lowOut[cmp.Or(adapters[name].Base, name)] += n
-		}
-	}
+	traffic.SpilledOut, traffic.LowSpilledOut = byBase(traffic.SpilledOut), byBase(traffic.LowSpilledOut)
 	for name, n := range a.providers.Running() {
 		name = a.names.table.Load().Canonical(name)
-		out[cmp.Or(adapters[name].Base, name)] += core.Slots(n)
+		traffic.SpilledOut[cmp.Or(adapters[name].Base, name)] += core.Slots(n)
 	}
-	refused := a.proxy.Refused()
-	return scale.NewFacts(now, a.foundAll(), a.withAwaited(models, refused), scale.Traffic{
-		Refused: refused, SpilledIn: a.proxy.SpilledIn(), SpilledOut: out, Diverted: diverted, Failover: failover,
-		FailoverContexts: failoverContexts,
-		LowSpilledOut:    lowOut, PodSize: a.pool.PodSize, ContextPods: a.pool.ConversationPods, Previous: a.facts.Load(),
-		Unwanted: a.catalog.Load().unwanted,
-	})
+	traffic.Previous, traffic.Unwanted = a.facts.Load(), a.catalog.Load().unwanted
+	return scale.NewFacts(now, a.foundAll(), a.withAwaited(models, traffic.Refused), traffic)
 }
 
 // withAwaited adds the models for which clients wait although no region lists them: those that have left with their last
@@ -50,7 +38,7 @@ func (a *Agent) withAwaited(models []core.ModelStatus, refused map[core.ModelNam
 		return models
 	}
 	table := a.names.table.Load()
-	queued, low := a.proxy.Queued()
+	queued, low := a.local.Queue.Queued()
 	awaited := map[core.ModelName]core.ModelStatus{}
 	for name, n := range queued {
 		e := table.Model(name)

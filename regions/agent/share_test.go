@@ -20,9 +20,9 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
+	"github.com/rhumb-lb/rhumb/regions/placement"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
-	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
 // simRegion runs a region's agents over shared pods in virtual time, with pools and
@@ -122,8 +122,8 @@ func (c *simRegion) join(i int, id *fleet.Identity, roots *fleet.Roots, finding 
 	pools := pool.DefaultOptions()
 	pools.Seed, pools.Models = uint64(i), []core.ModelName{crewModel}
 	pools.OnFree = func(core.ModelName) { h.serveQueue() }
-	h.pool = pool.New(pools)
-	h.proxy = proxy.New(proxy.DefaultOptions("eu-west", h.pool))
+	h.local = placement.New(placement.Options{ID: "eu-west", Pool: pools})
+	h.pool = h.local.Pool
 	h.pool.SetPods(time.Now(), c.specs)
 	for _, p := range c.specs {
 		h.pool.SetChecks(time.Now(), p.ID, crewModel, verdict.Checks{Finding: finding})

@@ -53,8 +53,8 @@ func (a *Agent) checkUnlessAsleep(ctx context.Context, pod core.Pod, report func
 
 // hasQueued reports whether requests that a pod might serve are queued, or were just turned away.
 func (a *Agent) hasQueued(pod *core.Pod) bool {
-	refused := a.proxy.Refused()
-	isQueued := func(name core.ModelName) bool { return a.proxy.WaitingFor(name)+refused[name] > 0 }
+	refused := a.local.Queue.Refused()
+	isQueued := func(name core.ModelName) bool { return a.local.Queue.WaitingFor(name)+refused[name] > 0 }
 	if len(pod.Models) == 0 {
 		return slices.ContainsFunc(a.models(), isQueued)
 	}

@@ -8,7 +8,6 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
 )
 
 // Status returns the region's current status, as this agent sees it.
@@ -30,12 +29,9 @@ func (a *Agent) StatusUpTo(names int) core.Status {
 
 // modelStatuses describes each model's pods and queue.
 func (a *Agent) modelStatuses(now time.Time) []core.ModelStatus {
-	queued, low := a.proxy.Queued()
-	models := a.pool.Models(now, queued)
-	a.pool.AddLowQueued(models, low)
-	if a.spill != nil && !a.spillsOnlyWhenFull.Load() {
-		a.spill.DescribeTraffic(now, models)
-		soonest.ExemptSessions(models, a.algorithmOf)
+	models := a.local.Models(now)
+	if !a.spillsOnlyWhenFull.Load() {
+		a.local.DescribeTraffic(now, models, a.algorithmOf)
 	}
 	return models
 }
@@ -97,9 +93,7 @@ func (a *Agent) publish(ctx context.Context) error {
 		status, adapters := a.status(models)
 		if !a.opts.Standalone {
 			a.publishStatus(now, &folder, status, adapters)
-			a.pool.ShareReserves(now, a.gossip.Snapshot().Region(a.opts.Region))
-			a.spill.Divide(now)
-			a.spill.Replan(now)
+			a.local.Tick(now, a.gossip.Snapshot().Region(a.opts.Region))
 			a.moveFollowerConnections(now)
 			a.forgetPeers(now)
 		}

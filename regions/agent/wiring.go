@@ -29,6 +29,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/engines/provider"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
+	"github.com/rhumb-lb/rhumb/regions/placement"
 	"github.com/rhumb-lb/rhumb/regions/placement/spill"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
@@ -42,12 +43,11 @@ import (
 // token counts, which normally takes about a second.
 const ledgerWait = 5 * time.Second
 
-// assemble creates and connects the components: pool and probes, then gossip,
+// assemble creates and connects the components: gossip, then the pool and its probes,
 // then proxy and gateway.
 func (a *Agent) assemble() error {
 	o := &a.opts
 	parts := o.Logger.With("region", o.Region) // each component adds its own "component" attribute
-	a.assemblePods(parts)
 	a.counts = quotafile.New(quotafile.Options{Name: o.Gossip.Name, Path: o.StateFile, Now: o.Now, Logger: a.log, Registry: o.Registry})
 	if !o.Standalone {
 		g := o.Gossip
@@ -63,6 +63,8 @@ func (a *Agent) assemble() error {
 		a.gossip = node
 		a.statsListener = node.Serve(fleet.RoleDirector)
 	}
+	a.assemblePlacement()
+	a.assemblePods(parts)
 	a.assembleGateway(parts)
 	a.catalog.Store(&catalog{listing: &listing.Listing{}})
 	a.onlyModels = slices.Clone(o.OnlyModels)
@@ -74,24 +76,40 @@ func (a *Agent) assemble() error {
 	return nil
 }
 
-// assemblePods creates the pool, discovery and health checks.
-func (a *Agent) assemblePods(parts *slog.Logger) {
+// assemblePlacement creates the pool, the queues and spillover.
+func (a *Agent) assemblePlacement() {
 	o := &a.opts
 	pools := pool.DefaultOptions()
 	pools.Registry = o.Registry
 	pools.Seed = rand.Uint64()
-	pools.OnFree = func(m core.ModelName) { a.proxy.Free(m) }
 	pools.Infer = !o.FixedSlots
-	pools.Prefixes = &a.prefixes
 	pools.CacheOverflow = a.cacheOverflow
 	pools.CacheTokens = func(m core.ModelName) int64 { return a.catalog.Load().model(m).CacheTokens }
 	pools.ReuseWithin = http1.SafeIdle
 	pools.Selector = func(core.ModelName) balance.Selector { return newSelector(*a.balance.Load()) }
 	a.gaugeRequests = make(chan core.PodID, maxGaugeRequests)
 	pools.WantGauges = a.wantGauges
-	a.pool = pool.New(pools)
+	local := placement.Options{ID: o.Region, Pool: pools, Queue: o.Admit}
+	local.Queue.Now, local.Queue.Registry = o.Now, o.Registry
+	local.Queue.NewestFirst = func(m core.ModelName) bool { return a.catalog.Load().model(m).NewestFirst }
+	if !o.Standalone {
+		local.Spill = &spill.Options{
+			Agent: core.AgentID(o.Gossip.Name), Names: a.names.table.Load,
+			Snapshot: a.gossip.Snapshot, Followers: a.gossip.Followers, Trips: a.gossip.Trips,
+		}
+	}
+	a.local = placement.New(local)
+	a.pool, a.spill = a.local.Pool, a.local.Spill
+	if a.spill != nil {
+		a.local.Places.Spill = spillover{a.spill, a}
+	}
 	a.loadProofs()
 	a.pool.SetLowShare(o.LowShare)
+}
+
+// assemblePods creates discovery and health checks.
+func (a *Agent) assemblePods(parts *slog.Logger) {
+	o := &a.opts
 	a.sourceMetrics = discovery.NewMetrics(o.Registry)
 	a.pods = discovery.NewUnion(len(o.Sources), parts, a.sourceMetrics)
 	a.sources, a.podsBySource = o.Sources, map[int][]core.Pod{}
@@ -167,19 +185,13 @@ func (o *Options) probeTimeouts() inventory.Timeouts {
 	return inventory.Timeouts{Reach: cmp.Or(o.Probe.Timeout, reach), Answer: max(o.Probe.Timeout, probe.AnswerTimeout)}
 }
 
-// assembleGateway creates the request path: connection guard, gateway, proxy
-// and spillover.
+// assembleGateway creates the request path: connection guard, gateway and proxy.
 func (a *Agent) assembleGateway(parts *slog.Logger) {
 	o := &a.opts
-	to := proxy.DefaultOptions(o.Region, a.pool)
+	to := proxy.DefaultOptions(a.local)
 	to.Dial = o.Dial
 	if !o.Standalone {
 		to.Dial = withPublishedAddrs(o.Dial, a.gossip.Snapshot)
-		a.spill = spill.New(spill.Options{
-			Region: o.Region, Agent: core.AgentID(o.Gossip.Name), Names: a.names.table.Load,
-			Snapshot: a.gossip.Snapshot, Followers: a.gossip.Followers, Trips: a.gossip.Trips, Prefixes: &a.prefixes,
-		})
-		to.Spill = spillover{a.spill, a}
 		to.Vouch = a.issueVoucher
 		to.BlockedHolders = a.spill.BlockedHolders
 		to.SpillTLS = a.spillTLS()
@@ -196,12 +208,10 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	to.Engine = a.engine
 	to.FinishesStreams = func(pod core.PodID) bool { return a.inventory.Server(pod).FinishesStreams }
 	to.Loading = a.loading
-	to.AdapterPods, to.Prefixes = a.podsWith, &a.prefixes
+	to.AdapterPods = a.podsWith
 	to.AskUsage = o.Usage.AskEngine
 	to.Limits = o.Limits
-	to.Admit = o.Admit
 	to.Now = o.Now
-	to.Admit.NewestFirst = func(m core.ModelName) bool { return a.catalog.Load().model(m).NewestFirst }
 	to.Logger = parts
 	to.Registry = o.Registry
 	a.proxy = proxy.New(to)

@@ -47,7 +47,7 @@ func TestQueuedRequestsOfAWithdrawnKeyDoNotStart(t *testing.T) {
 				}
 				<-time.After(time.Second / 2)
 				synctest.Wait()
-				if got := s.proxy.WaitingFor("llama"); got != queued {
+				if got := s.local.Queue.WaitingFor("llama"); got != queued {
 					m.t.Fatalf("%d requests wait", got)
 				}
 				key := *o.Keys.Named("team")

@@ -27,7 +27,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
-	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/placement"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
@@ -54,7 +54,7 @@ type jobPods struct {
 }
 
 func newJobPods() jobPods {
-	return jobPods{queue: proxy.New(proxy.DefaultOptions("here", pool.New(pool.DefaultOptions())))}
+	return jobPods{queue: proxy.New(proxy.DefaultOptions(placement.New(placement.DefaultOptions("here"))))}
 }
 
 func (p jobPods) FreeLimit(team, key string) { p.queue.FreeLimit(team, key) }

@@ -22,7 +22,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
-	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/placement"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
@@ -90,14 +90,15 @@ func inBubble(t *testing.T, test func(*bubble)) {
 				choose(way.Protocols)
 				b := &bubble{Client: &http.Client{Transport: way}, t: t, door: door}
 				podServer := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { b.pod(w, r) })}
-				pods := pool.New(pool.DefaultOptions())
+				local := placement.New(placement.DefaultOptions("here"))
+				pods := local.Pool
 				now := time.Now()
 				pods.SetPods(now, []core.Pod{{
 					ID: "a", HTTP: netip.MustParseAddrPort("10.0.0.1:8000"),
 					Models: []core.PodModel{{Name: "llama", Slots: 128}},
 				}})
 				pods.SetChecks(now, "a", "llama", verdict.Checks{Finding: verdict.Passing})
-				o := proxy.DefaultOptions("here", pods)
+				o := proxy.DefaultOptions(local)
 				o.Limits.Dial = time.Minute
 				o.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 					wait(b.connecting)

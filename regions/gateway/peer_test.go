@@ -13,14 +13,15 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
+	"github.com/rhumb-lb/rhumb/regions/placement"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
-	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/placement/place/placetest"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
 // fakeSpiller is a Spiller with one peer region.
 type fakeSpiller struct {
-	place.NoTargets
+	placetest.NoTargets
 	ends chan core.End
 }
 
@@ -81,8 +82,8 @@ func TestBlackHoledRegionEndsStream(t *testing.T) {
 		var g sync.WaitGroup
 		g.Go(func() { _ = there.Serve(door) })
 		var dead atomic.Bool
-		o := proxy.DefaultOptions("here", pool.New(pool.DefaultOptions()))
-		o.Spill = fakeSpiller{ends: make(chan core.End, 1)}
+		o := proxy.DefaultOptions(placement.New(placement.DefaultOptions("here")))
+		o.Local.Places.Spill = fakeSpiller{ends: make(chan core.End, 1)}
 		o.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 			c, err := door.dial(ctx, network, addr)
 			return &link{Conn: c, dead: &dead, cut: make(chan struct{})}, err
@@ -114,7 +115,7 @@ func TestBlackHoledRegionEndsStream(t *testing.T) {
 		if took := time.Since(at); took < 11*time.Second || took > 12*time.Second {
 			t.Errorf("it ended after %v", took)
 		}
-		if end := <-o.Spill.(fakeSpiller).ends; end != core.EndPodLost {
+		if end := <-o.Local.Places.Spill.(fakeSpiller).ends; end != core.EndPodLost {
 			t.Errorf("it ended as %v", end)
 		}
 		_ = res.Body.Close()

@@ -20,7 +20,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
-	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/placement"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
@@ -47,14 +47,15 @@ func newWire(tb testing.TB) *wire {
 		}
 	}))
 	tb.Cleanup(pod.Close)
-	pods := pool.New(pool.DefaultOptions())
+	local := placement.New(placement.DefaultOptions("here"))
+	pods := local.Pool
 	now := time.Now()
 	pods.SetPods(now, []core.Pod{{
 		ID: "a", HTTP: netip.MustParseAddrPort(pod.Listener.Addr().String()),
 		Models: []core.PodModel{{Name: "llama", Slots: 8}},
 	}})
 	pods.SetChecks(now, "a", "llama", verdict.Checks{Finding: verdict.Passing})
-	o := proxy.DefaultOptions("here", pods)
+	o := proxy.DefaultOptions(local)
 	o.Observe = func(seen core.Observation) {
 		w.mu.Lock()
 		defer w.mu.Unlock()

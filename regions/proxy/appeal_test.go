@@ -16,7 +16,6 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
-	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
 // mortalRig has pods that can die while they work. Requests begin on pod a, and the others join a moment later.
@@ -36,7 +35,7 @@ const (
 	wholeAnswer = 20 * time.Second
 )
 
-func newMortalRig(t *testing.T, pods int, tune ...func(*proxy.Options)) *mortalRig {
+func newMortalRig(t *testing.T, pods int, tune ...func(*options)) *mortalRig {
 	g := &mortalRig{alive: map[core.PodID]chan struct{}{}}
 	g.virtualRig = newVirtualRig(t, pods, g.serve, tune...)
 	for _, pod := range g.pods {
@@ -224,7 +223,7 @@ func TestSuspectLeavesForARegionThatCanSpareAPod(t *testing.T) {
 		for pods := 2; pods <= 3; pods++ {
 			virtualtime.Test(t, func(t *testing.T) {
 				peer := countingSpiller{&fakeSpiller{urls: []string{"http://there:1"}}, hasOnePod}
-				g := newMortalRig(t, pods, func(o *proxy.Options) { o.Spill = peer })
+				g := newMortalRig(t, pods, func(o *options) { o.Spill = peer })
 				var spilled atomic.Int32
 				g.peer = func(w http.ResponseWriter, _ *http.Request) {
 					spilled.Add(1)

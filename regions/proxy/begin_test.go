@@ -77,7 +77,7 @@ func TestRetryBeforeFirstOutput(t *testing.T) {
 				}
 				return []string{lastEvent}, false
 			}
-			g := newRig(t, func(o *proxy.Options) {
+			g := newRig(t, func(o *options) {
 				withResume(t)(o)
 				if c.off {
 					r := o.Routes[llama]
@@ -130,7 +130,7 @@ func TestEventsOfKnownLength(t *testing.T) {
 // TestBufferedResponseStalls checks the status and reason when a buffered response stalls.
 func TestBufferedResponseStalls(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		g := newRig(t, func(o *proxy.Options) {
+		g := newRig(t, func(o *options) {
 			withResume(t)(o)
 			o.Limits.Token = 200 * time.Millisecond
 		}, startPod(t, func(w http.ResponseWriter, r *http.Request) {

@@ -10,8 +10,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
-	"github.com/rhumb-lb/rhumb/regions/pool"
-	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
 // TestCachedTokensReachThePool sends a prompt twice. The second response tells the pool how much of it the cache has lost.
@@ -30,11 +28,9 @@ func TestCachedTokensReachThePool(t *testing.T) {
 			at := startPod(t, func(w http.ResponseWriter, r *http.Request) {
 				respondWith([]string{counts, c.response}[sent.Add(1)-1])(w, r)
 			})
-			options := pool.DefaultOptions()
-			options.Prefixes = new(prefix.Index)
-			p := pool.New(options)
+			g := newRig(t, nil)
+			p := g.pool
 			setOnlyPod(p, core.Pod{OpenAI: netip.MustParseAddrPort(at)})
-			g := newRig(t, func(o *proxy.Options) { o.Pool = p })
 			for _, request := range []string{unaryRequest, c.request} {
 				if _, _, err := g.post("/v1/completions", request, "Test-Cache-Aware", "yes"); err != nil {
 					t.Fatal(err)

@@ -95,7 +95,7 @@ func (e chatEngine) handler(t *testing.T, requests *atomic.Int32) http.HandlerFu
 func (e chatEngine) run(t *testing.T, name string, profile resume.Profile, body string) string {
 	t.Helper()
 	h := e.handler(t, new(atomic.Int32))
-	g := newRig(t, func(o *proxy.Options) {
+	g := newRig(t, func(o *options) {
 		withResume(t)(o)
 		o.Routes[llama] = proxy.Route{Profile: profile}
 		o.Engine = func(core.PodID) string { return name }

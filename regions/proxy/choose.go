@@ -58,12 +58,10 @@ func (x *exchange) awaitPlace() (place.Place, error) {
 		now = x.proxy.opts.Now()
 	}
 	queued := x.queued(now)
-	isLaterStep := x.req.State.Kind == core.StateSequence && !x.req.State.Creates // queued starts may be waiting for this sequence to end
-	skipsQueue := isLaterStep || x.search.Futile()
-	if skipsQueue && x.try(now, admit.Line{}) == admit.Done {
+	if x.search.SkipsQueue() && x.try(now, admit.Line{}) == admit.Done {
 		return x.found()
 	}
-	return x.leaveQueue(arrived, x.proxy.admission.Enter(x.ctx, queued, x.begun.Add(-x.forwardedWait.age), x.try))
+	return x.leaveQueue(arrived, x.proxy.local.Queue.Enter(x.ctx, queued, x.begun.Add(-x.forwardedWait.age), x.try))
 }
 
 // leaveQueue returns the result of a wait that has ended with err.
@@ -90,7 +88,7 @@ func (x *exchange) leaveQueue(arrived time.Time, err error) (place.Place, error)
 // on the deepest path of a request: a little more there doubles the stack of every stream.
 func (x *exchange) queued(now time.Time) admit.Entry {
 	x.search.BusyWait = x.busyWait()
-	queued := x.search.Queued(now, x.proxy.queueLimits.Load().WaitLimit(x.req.Request))
+	queued := x.search.Queued(now, x.proxy.local.QueueLimits().WaitLimit(x.req.Request))
 	queued.Memory = x.memory()
 	queued.Quota = x.quota()
 	queued.Timeout = x.clientTimeout()
@@ -182,10 +180,6 @@ func (x *exchange) markKnown() {
 		x.proxy.metrics.spilled.WithLabelValues(string(x.req.Model), "in").Inc()
 	}
 }
-
-// SpilledIn returns the number of requests from other regions that run on local pods, per
-// model.
-func (p *Proxy) SpilledIn() map[core.ModelName]int { return p.spilledIn.Counts() }
 
 // refreshAdapterPods lets a queued request use the pods that get its adapter while it waits, unless it needs state that
 // one pod holds.

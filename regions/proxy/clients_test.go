@@ -7,7 +7,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
 const (
@@ -20,8 +19,8 @@ func events(text string) http.HandlerFunc {
 	return recording{http.StatusOK, "text/event-stream", text}.serve
 }
 
-func runs(name string) func(*proxy.Options) {
-	return func(o *proxy.Options) { o.Engine = func(core.PodID) string { return name } }
+func runs(name string) func(*options) {
+	return func(o *options) { o.Engine = func(core.PodID) string { return name } }
 }
 
 func TestStreamWithoutFinishReason(t *testing.T) {

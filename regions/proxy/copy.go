@@ -69,7 +69,7 @@ func (a *attempt) countCopy(sent time.Time, ran time.Duration) {
 // chargeCopies charges the attempt's copies to the budget, because they were not needed.
 func (a *attempt) chargeCopies() {
 	if past := a.copies.past.Swap(nil); past != nil {
-		a.x.proxy.copies.Waste(a.x.req.Model, past.ran)
+		a.x.proxy.local.Copies.Waste(a.x.req.Model, past.ran)
 	}
 }
 
@@ -124,13 +124,13 @@ func (a *attempt) startCopy(now time.Time, why evict.Reason) {
 
 func (c *copyRun) stake() {
 	c.staked = true
-	c.fork.proxy.copies.Begin(c.fork.req.Model)
+	c.fork.proxy.local.Copies.Begin(c.fork.req.Model)
 }
 
 func (c *copyRun) unstake() {
 	if y := c.fork; c.staked {
 		c.staked = false
-		y.proxy.copies.End(y.proxy.opts.Now(), y.req.Model, c.res != nil)
+		y.proxy.local.Copies.End(y.proxy.opts.Now(), y.req.Model, c.res != nil)
 	}
 }
 

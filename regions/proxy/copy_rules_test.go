@@ -12,14 +12,14 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
+	"github.com/rhumb-lb/rhumb/regions/placement/place/placetest"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
-	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
 // fullPeers is a spiller without room, which shows each request to a function.
 type fullPeers struct {
-	place.NoTargets
+	placetest.NoTargets
 	see func(core.Query)
 }
 
@@ -43,7 +43,7 @@ func (g *virtualRig) fill(pod core.PodID) (leases []*pool.Lease) {
 func TestCopyKeepsItsGeography(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		var bound, unbound atomic.Int32
-		g := newTunedSilentRig(t, []silence{{midStream, 10 * time.Second, false}}, func(o *proxy.Options) {
+		g := newTunedSilentRig(t, []silence{{midStream, 10 * time.Second, false}}, func(o *options) {
 			o.Spill = fullPeers{see: func(req core.Query) {
 				if req.Residency == "eu" && slices.Contains(req.Only, "paris") {
 					bound.Add(1)
@@ -108,7 +108,7 @@ func TestCopyQueuesInThePlaceOfItsArrival(t *testing.T) {
 		"even if a slot is just free": {1, "", s - time.Millisecond, 3 * s},
 	} {
 		virtualtime.Test(t, func(t *testing.T) {
-			g := newTunedSilentRig(t, []silence{{0, forever, false}, {0, s, false}}, func(o *proxy.Options) { o.Admit.Poll = time.Hour })
+			g := newTunedSilentRig(t, []silence{{0, forever, false}, {0, s, false}}, func(o *options) { o.Admit.Poll = time.Hour })
 			g.change = func(req *core.Query) { req.From = c.from }
 			time.AfterFunc(9*s/10, func() { g.pauseProbes("a") })
 			var rival sync.WaitGroup
@@ -124,7 +124,7 @@ func TestCopyQueuesInThePlaceOfItsArrival(t *testing.T) {
 			if text, took, _ := g.run(streamChat); !isWholeChat(text) || took < c.want || took >= c.want+s {
 				t.Errorf("%s: after %s, want %s, got %s", name, took, c.want, text)
 			}
-			g.proxy.Free(llama)
+			g.local.Queue.Free(llama)
 			rival.Wait()
 		})
 	}
@@ -133,7 +133,7 @@ func TestCopyQueuesInThePlaceOfItsArrival(t *testing.T) {
 func TestPanicEndsOnlyTheCopy(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		var panicked atomic.Bool
-		g := newTunedSilentRig(t, []silence{{0, forever, false}, {}}, func(o *proxy.Options) {
+		g := newTunedSilentRig(t, []silence{{0, forever, false}, {}}, func(o *options) {
 			o.Observe = func(seen core.Observation) {
 				if seen.Pod == "b" && !panicked.Swap(true) {
 					panic("a bug")
@@ -168,7 +168,7 @@ func TestRetryThatQueuesAfterALossNeedsItsBudget(t *testing.T) {
 			clients.Go(func() { g.stream(streamChat) })
 		}
 		<-time.After(2 * time.Second)
-		if queued := g.proxy.WaitingFor(llama); queued != 3 {
+		if queued := g.local.Queue.WaitingFor(llama); queued != 3 {
 			t.Errorf("%d of 8 retries queue, want the budget's 3", queued)
 		}
 		lease.Done(time.Now(), core.Outcome{End: core.EndClientGone})

@@ -19,7 +19,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
-	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 
@@ -73,7 +72,7 @@ func newSilentRig(t *testing.T, pods ...silence) *silentRig {
 	return newTunedSilentRig(t, pods)
 }
 
-func newTunedSilentRig(t *testing.T, pods []silence, tune ...func(*proxy.Options)) *silentRig {
+func newTunedSilentRig(t *testing.T, pods []silence, tune ...func(*options)) *silentRig {
 	g, healthy := new(silentRig), healthyChat(t)
 	g.virtualRig = newVirtualRig(t, len(pods), func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
@@ -137,7 +136,7 @@ func (g *silentRig) superviseUntil(done <-chan struct{}) {
 			g.pool.CanaryDone(now, c, core.SawTimeout)
 		}
 		g.proxy.MoveStalled()
-		g.proxy.Free(llama)
+		g.local.Queue.Free(llama)
 	}
 }
 

@@ -15,7 +15,7 @@ const copyPause = 2 * time.Second
 
 // claimSpare claims a slot that no queued request is waiting for.
 func (x *exchange) claimSpare(now time.Time) place.Place {
-	return x.search.Spare(now, x.proxy.admission.WaitingFor(x.req.Model) > 0)
+	return x.search.Spare(now, x.proxy.local.Queue.WaitingFor(x.req.Model) > 0)
 }
 
 // claimSpareAfter is like claimSpare, but prefers another pod than that of the previous copy, which may be nil.
@@ -38,7 +38,7 @@ func (x *exchange) awaitSpare() (place.Place, error) {
 	c.unstake()
 	for c.wanted.Err() == nil {
 		x.search.Begin(p.opts.Now())
-		if p.admission.Enter(c.wanted, x.search.QueuedCopy(p.queueLimits.Load().LongestWait), x.begun, c.try) != nil {
+		if p.local.Queue.Enter(c.wanted, x.search.QueuedCopy(p.local.QueueLimits().LongestWait), x.begun, c.try) != nil {
 			wakeup.Sleep(c.wanted, copyPause)
 			continue
 		}
@@ -55,7 +55,7 @@ func (x *exchange) awaitSpare() (place.Place, error) {
 // try implements [admit.Try]. The copy leaves the queue without a slot if it is not needed, or has nothing to wait for.
 func (c *copyRun) try(now time.Time, line admit.Line) admit.Verdict {
 	y := c.fork
-	if !evict.KeepsWaiting(c.first.handler.condition(now), c.why, y.proxy.copies.Credit(now, y.req.Model)) {
+	if !evict.KeepsWaiting(c.first.handler.condition(now), c.why, y.proxy.local.Copies.Credit(now, y.req.Model)) {
 		return admit.Done
 	}
 	if y.current == nil || now.Sub(y.current.begun) >= copyPause {
@@ -73,7 +73,7 @@ func (c *copyRun) try(now time.Time, line admit.Line) admit.Verdict {
 // mayGetSlot reports whether the copy has a pod or region to wait for.
 func (c *copyRun) mayGetSlot(now time.Time) bool {
 	y := c.fork
-	return y.proxy.opts.Pool.HasAlternative(y.req, c.first.place.PodID()) || y.search.CanSpill(now)
+	return y.proxy.local.Pool.HasAlternative(y.req, c.first.place.PodID()) || y.search.CanSpill(now)
 }
 
 // hasFreeSlot reports whether a copy of the request would find a slot at once.
@@ -94,8 +94,8 @@ func (a *attempt) hasQueueToJoin(now time.Time) bool {
 	p := a.x.proxy
 	resumes := a.mobility() == evict.Resumable
 	req := a.elsewhere(resumes)
-	if p.opts.Pool.HasAlternative(req, a.place.PodID()) {
-		return p.opts.Pool.RespondedRecently(now, req.Model)
+	if p.local.Pool.HasAlternative(req, a.place.PodID()) {
+		return p.local.Pool.RespondedRecently(now, req.Model)
 	}
-	return req.From != "" && p.places.CanMove(now, req, false, resumes && a.x.copyOf == nil)
+	return req.From != "" && p.local.Places.CanMove(now, req, false, resumes && a.x.copyOf == nil)
 }

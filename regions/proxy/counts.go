@@ -55,7 +55,7 @@ func (c *requestCounts) forget(isRemoved func(core.ModelName) bool) {
 // countArrival counts a new request for a model, and reports whether the pool has that model.
 func (x *exchange) countArrival(model core.ModelName) bool {
 	counts := &x.proxy.metrics.counts
-	isLocal := x.proxy.opts.Pool.CountArrival(model)
+	isLocal := x.proxy.local.Pool.CountArrival(model)
 	switch {
 	case isLocal && x.req.From != "":
 		counts.spilledIn.add(model)

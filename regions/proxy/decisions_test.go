@@ -22,6 +22,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
+	"github.com/rhumb-lb/rhumb/regions/placement/place/placetest"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
@@ -97,7 +98,7 @@ var situations = []situation{
 
 // trial has three pods, unless the first destination is a region, and three other regions. It is their Spiller or Fleet.
 type trial struct {
-	place.NoTargets
+	placetest.NoTargets
 	fault
 	situation
 
@@ -212,7 +213,7 @@ func (c *trial) run(t *testing.T, kind string) string {
 		default:
 			healthy(w, r)
 		}
-	}, func(o *proxy.Options) {
+	}, func(o *options) {
 		dial := o.Dial
 		o.Spill, o.Dial = c, func(ctx context.Context, network, host string) (net.Conn, error) {
 			if c.refuses(host) {

@@ -32,7 +32,7 @@ func (p *Proxy) MoveStalled() {
 			continue
 		}
 		p.disconnectLostOrigins(seat.Model, attempts)
-		p.copies.Earn(seat.Model, time.Duration(len(attempts))*passed)
+		p.local.Copies.Earn(seat.Model, time.Duration(len(attempts))*passed)
 		if at.Kind == evict.Pod && at.Health == evict.Working {
 			continue
 		}
@@ -83,7 +83,7 @@ func (a *attempt) abandon() {
 func (a *attempt) review(now time.Time) {
 	at := a.handler.condition(now)
 	r := a.describe(now)
-	r.Credit = a.x.proxy.copies.Credit(now, a.x.req.Model)
+	r.Credit = a.x.proxy.local.Copies.Credit(now, a.x.req.Model)
 	if a.place.Pod != nil && at.Health != evict.Working {
 		streams := a.x.stream != nil && r.EveryToken
 		r.Usual = a.place.Pod.UsualWait(now, a.terms.size, streams)
@@ -114,7 +114,7 @@ func (a *attempt) replaceCopy(now time.Time) {
 		a.demandCopy(now)
 		return
 	}
-	peerHasOtherPods := a.kind == retry.Peer && a.x.proxy.opts.Spill.HealthOf(a.region, a.x.req.Model) == evict.Working
+	peerHasOtherPods := a.kind == retry.Peer && a.x.proxy.local.Places.Spill.HealthOf(a.region, a.x.req.Model) == evict.Working
 	if peerHasOtherPods || a.hasFreeSlot(now) || a.hasQueueToJoin(now) {
 		a.x.copyOf.giveUp()
 	}
@@ -133,7 +133,7 @@ func (a *attempt) moveInDoubt(now time.Time, at evict.Destination, r evict.Reque
 		lease := a.place.Pod
 		time.AfterFunc(evict.LongSilence, func() {
 			if lease.Condition(p.opts.Now()).Health == evict.Working && !lease.PodWentDown() {
-				p.copies.Waste(model, r.Silence)
+				p.local.Copies.Waste(model, r.Silence)
 			}
 		})
 	}
@@ -225,8 +225,8 @@ func (a *attempt) elsewhere(resumes bool) core.Query {
 func (a *attempt) hasDestination(now time.Time, resumes, local bool) bool {
 	p := a.x.proxy
 	req := a.elsewhere(resumes)
-	others := local && p.opts.Pool.HasOther(req, a.place.PodID())
-	return !a.terms.bound && p.places.CanMove(now, req, others, resumes)
+	others := local && p.local.Pool.HasOther(req, a.place.PodID())
+	return !a.terms.bound && p.local.Places.CanMove(now, req, others, resumes)
 }
 
 // holdCauses keeps the requests that may have caused a pod's pause from being sent to another pod.

@@ -88,10 +88,7 @@ func newExchange(p *Proxy, limits Limits, w *client.Writer, in *http.Request, re
 	if x.account.Received == 0 { // a request may be forwarded again for its fallback model
 		x.account.Received = x.begun.Sub(x.account.Arrived)
 	}
-	x.search = place.Search{Places: &p.places, Query: &x.req, Rest: limits.Rest}
-	x.policy.Search = &x.search
-	x.policy.Futility = &p.futility
-	x.policy.Tries = retry.Tries{Budgets: &p.budgets, Model: req.Model, Replays: limits.Replays, Misses: limits.Misses}
+	p.local.Prepare(&x.req, &x.search, &x.policy, limits.Placement())
 	return x
 }
 
@@ -210,7 +207,7 @@ func (x *exchange) finish() {
 	}
 	x.fillRecord()
 	if x.known {
-		x.proxy.budgets.End(x.req.Model)
+		x.proxy.local.Retries.End(x.req.Model)
 	}
 	if !isRecalled && !x.account.ReportsUnmet {
 		x.countEnd()

@@ -13,12 +13,12 @@ import (
 func (p *Proxy) SpendBudgets(model core.ModelName) {
 	now := time.Now()
 	for i := range 8 {
-		other := retry.Tries{Budgets: &p.budgets, Model: model}
+		other := retry.Tries{Budgets: &p.local.Retries, Model: model}
 		other.Begin(now, &core.Request{Key: fmt.Sprint("other-", i)})
 		other.Charge(now, retry.Erred)
-		p.budgets.Error(now, model)
-		p.budgets.Death(now, model)
-		p.budgets.End(model)
+		p.local.Retries.Error(now, model)
+		p.local.Retries.Death(now, model)
+		p.local.Retries.End(model)
 	}
 }
 
@@ -31,6 +31,6 @@ func (p *Proxy) SetUnacknowledged(f func(net.Conn) time.Duration) {
 
 // Holders returns the keys that hold or wait for slots.
 func (p *Proxy) Holders() (keys []string) {
-	p.admission.EachUser(func(_ core.ModelName, key, _ string, _, _ int) { keys = append(keys, key) })
+	p.local.Queue.EachUser(func(_ core.ModelName, key, _ string, _, _ int) { keys = append(keys, key) })
 	return keys
 }

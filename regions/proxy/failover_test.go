@@ -14,7 +14,6 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
-	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
 const generate = "/v2/models/llama/generate"
@@ -37,7 +36,7 @@ func (s announcedSpiller) HasTarget(time.Time, core.Query) bool { return len(s.u
 // twoRegions starts a region that spills over to a second one.
 func twoRegions(t *testing.T, here, there []http.HandlerFunc) (near, far *rig) {
 	t.Helper()
-	start := func(pods []http.HandlerFunc, tune func(*proxy.Options)) *rig {
+	start := func(pods []http.HandlerFunc, tune func(*options)) *rig {
 		var addrs []string
 		for _, pod := range pods {
 			addrs = append(addrs, startPod(t, pod))
@@ -45,8 +44,8 @@ func twoRegions(t *testing.T, here, there []http.HandlerFunc) (near, far *rig) {
 		return newRig(t, tune, addrs...)
 	}
 	back := announcedSpiller{fakeSpiller: &fakeSpiller{}}
-	far = start(there, func(o *proxy.Options) { o.Region, o.Spill = "there", back })
-	near = start(here, func(o *proxy.Options) { o.Spill = announcedSpiller{&fakeSpiller{urls: []string{far.url}}, far.pool} })
+	far = start(there, func(o *options) { o.Region, o.Spill = "there", back })
+	near = start(here, func(o *options) { o.Spill = announcedSpiller{&fakeSpiller{urls: []string{far.url}}, far.pool} })
 	back.mu.Lock()
 	defer back.mu.Unlock()
 	back.urls = []string{near.url}

@@ -229,7 +229,7 @@ func TestResumeOfALargeRequest(t *testing.T) {
 }
 
 // scriptedRig returns a gateway whose pods share a handler.
-func scriptedRig(t *testing.T, s scripted, tune func(*proxy.Options), pod http.HandlerFunc) *recordingRig {
+func scriptedRig(t *testing.T, s scripted, tune func(*options), pod http.HandlerFunc) *recordingRig {
 	t.Helper()
 	return newRecordingRig(t, s.engine, tune, startPod(t, pod), startPod(t, pod))
 }
@@ -250,7 +250,7 @@ func TestToolCallsSettingAndHeader(t *testing.T) {
 			header  string
 			hold    bool
 		}{{false, "", false}, {true, "", true}, {false, "Whole", true}, {true, "stream", false}} {
-			g := scriptedRig(t, s, func(o *proxy.Options) {
+			g := scriptedRig(t, s, func(o *options) {
 				o.Routes = map[core.ModelName]proxy.Route{llama: {WholeCalls: c.setting}}
 			}, s.pod(s.eventsBefore("Central")))
 			if checkOutcome(t, s, fmt.Sprint(c), g.stream(s.path, greedy, "Rhumb-Tool-Calls", c.header), c.hold) != c.hold {
@@ -302,7 +302,7 @@ func TestColonInsideAnEventIsNoKeepAlive(t *testing.T) {
 
 func TestWithheldCallIsBilledIfTheClientLeaves(t *testing.T) {
 	call := splitEvents(takes()[engine.LlamaCPP+" "+messagesURL][4].Stream)
-	g := newRecordingRig(t, engine.LlamaCPP, func(o *proxy.Options) { o.Limits.KeepAlive = time.Hour }, startPod(t, func(w http.ResponseWriter, r *http.Request) {
+	g := newRecordingRig(t, engine.LlamaCPP, func(o *options) { o.Limits.KeepAlive = time.Hour }, startPod(t, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		w.Header().Set("Content-Type", "text/event-stream")
 		_, _ = io.WriteString(w, strings.Join(call[:10], ""))
@@ -367,7 +367,7 @@ func TestStatefulResponseIsNeverRepeated(t *testing.T) {
 func TestContinuationInAPeerRegion(t *testing.T) {
 	forEachScripted(t, func(t *testing.T, s scripted) {
 		var held atomic.Int32
-		far := scriptedRig(t, s, func(o *proxy.Options) { o.Region = "there" }, s.pod(0))
+		far := scriptedRig(t, s, func(o *options) { o.Region = "there" }, s.pod(0))
 		door := startPod(t, func(w http.ResponseWriter, r *http.Request) {
 			if r.Header.Get("Rhumb-Tool-Calls") == "whole" {
 				held.Add(1)
@@ -380,7 +380,7 @@ func TestContinuationInAPeerRegion(t *testing.T) {
 		var near *recordingRig
 		cutting := s.pod(s.eventsBefore("Central"))
 		ready := make(chan struct{})
-		near = newRecordingRig(t, s.engine, func(o *proxy.Options) {
+		near = newRecordingRig(t, s.engine, func(o *options) {
 			o.Spill = announcedSpiller{fakeSpiller: &fakeSpiller{urls: []string{"http://" + door}}}
 			o.Routes = map[core.ModelName]proxy.Route{llama: {WholeCalls: true}}
 		}, startPod(t, func(w http.ResponseWriter, r *http.Request) {

@@ -17,7 +17,6 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
-	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
 // TestIdleStreamHoldsNoSlot checks that idle gRPC streams hold no slots and remain usable.
@@ -67,7 +66,7 @@ func TestIdleStreamHoldsNoSlot(t *testing.T) {
 // TestARequestWithoutAPod checks that the request fails in-band and the stream stays open.
 func TestARequestWithoutAPod(t *testing.T) {
 	pods, addrs := callPods(t, 1)
-	g := newRig(t, func(o *proxy.Options) { withResume(t)(o); o.Admit.MaxWait = 100 * time.Millisecond }, addrs...)
+	g := newRig(t, func(o *options) { withResume(t)(o); o.Admit.MaxWait = 100 * time.Millisecond }, addrs...)
 	g.setFingerprints(len(pods))
 	c := g.openGRPCStream(t)
 	for _, finding := range []verdict.Finding{verdict.Passing, verdict.NotReady, verdict.Passing} {
@@ -110,7 +109,7 @@ func TestLargeRequestAfterIdle(t *testing.T) {
 	for _, bound := range []int{1024, 0} {
 		for _, refuses := range []bool{false, true} {
 			p := &recordingPod{}
-			g := newRig(t, func(o *proxy.Options) {
+			g := newRig(t, func(o *options) {
 				withResume(t)(o)
 				o.Admit.MaxWait, o.Admit.Bound = 100*time.Millisecond, bound
 			}, p.start(t))
@@ -164,7 +163,7 @@ func TestASequenceStaysOnItsPod(t *testing.T) {
 // pod.
 func TestDeadlineDuringIdleRelease(t *testing.T) {
 	t.Parallel()
-	g := newRig(t, func(o *proxy.Options) {
+	g := newRig(t, func(o *options) {
 		withResume(t)(o)
 		o.Limits.Total = 20 * time.Millisecond
 	}, new(recordingPod).start(t))
@@ -262,7 +261,7 @@ func TestIdleStreamTimeoutAndShutdown(t *testing.T) {
 		{"stopping", patience, codes.Unavailable, "the gateway is shutting down"},
 	} {
 		runInVirtualTime(t, c.name, func(t *testing.T) {
-			g := newRig(t, func(o *proxy.Options) {
+			g := newRig(t, func(o *options) {
 				withResume(t)(o)
 				o.Limits.Idle = c.idle
 			}, new(recordingPod).start(t))
@@ -284,7 +283,7 @@ func TestIdleStreamTimeoutAndShutdown(t *testing.T) {
 func TestADeadPodAtTheNextRequest(t *testing.T) {
 	for _, others := range []int{1, 0} {
 		pods, addrs := callPods(t, 1+others)
-		g := newRig(t, func(o *proxy.Options) { withResume(t)(o); o.Admit.MaxWait = 100 * time.Millisecond }, addrs...)
+		g := newRig(t, func(o *options) { withResume(t)(o); o.Admit.MaxWait = 100 * time.Millisecond }, addrs...)
 		g.setFingerprints(len(pods))
 		c := g.openGRPCStream(t)
 		for turn := range 4 {

@@ -133,19 +133,19 @@ func (l *streamLoad) joinFirst() bool {
 // of rotation. The request is then sent anyway, because a refusal would end the whole stream.
 func (l *streamLoad) awaitSlot(ctx context.Context) (lease *pool.Lease) {
 	p := l.a.x.proxy
-	ctx, cancel := context.WithTimeout(ctx, p.queueLimits.Load().WaitLimit(l.request.Request))
+	ctx, cancel := context.WithTimeout(ctx, p.local.QueueLimits().WaitLimit(l.request.Request))
 	defer cancel()
 	l.a.x.addToFairShare()
 	defer l.a.x.removeFromFairShare() // reportLocked counts the lease
 	try := func(now time.Time, _ admit.Line) admit.Verdict {
 		var refusal pool.Refusal
-		lease, refusal = p.opts.Pool.Claim(now, l.request)
+		lease, refusal = p.local.Pool.Claim(now, l.request)
 		if refusal == pool.Full {
 			return admit.Pass
 		}
 		return admit.Done
 	}
-	for p.admission.Enter(ctx, admit.NewEntry(&l.request), p.opts.Now(), try) != nil {
+	for p.local.Queue.Enter(ctx, admit.NewEntry(&l.request), p.opts.Now(), try) != nil {
 		if !wakeup.Sleep(ctx, requeueAfter) {
 			break
 		}
@@ -213,7 +213,7 @@ func (l *streamLoad) reportLocked(n int) {
 	x.changeFairShare(change)
 	x.series().inFlight.Add(float64(change))
 	if x.isSpilledIn() {
-		x.proxy.spilledIn.Count(x.proxy.opts.Now(), &x.req.Request, change)
+		x.proxy.local.Places.Guests.Count(x.proxy.opts.Now(), &x.req.Request, change)
 	}
 }
 

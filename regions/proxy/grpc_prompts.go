@@ -35,5 +35,5 @@ func (p *streamPrompts) Joins(message []byte) {
 	}
 	request := placed.request
 	account.SetPrompt(&request.Request, message)
-	p.x.proxy.opts.Prefixes.Add(p.x.proxy.opts.Now(), string(placed.pod), &request.Request)
+	p.x.proxy.local.Prefixes.Add(p.x.proxy.opts.Now(), string(placed.pod), &request.Request)
 }

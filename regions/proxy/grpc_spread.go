@@ -73,6 +73,6 @@ func (x *exchange) spreadStream() {
 		return
 	}
 	places := *x.search.Places
-	places.Pool = spreadingPool{x.proxy.opts.Pool, &x.proxy.inFlight}
+	places.Pool = spreadingPool{x.proxy.local.Pool, &x.proxy.inFlight}
 	x.search.Places = &places
 }

@@ -17,7 +17,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
-	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
 // quotingPod rejects a call that has an input, and quotes its name as Triton does. It answers other calls
@@ -109,7 +108,7 @@ func TestPodsConnectionLimitsFailNoCall(t *testing.T) {
 		"short age":  grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionAge: 20 * time.Millisecond}),
 	} {
 		t.Run(name, func(t *testing.T) {
-			g := newRig(t, func(o *proxy.Options) { o.Admit.MaxWait = patience }, quotingPod{hold: func() {}}.start(t, limit))
+			g := newRig(t, func(o *options) { o.Admit.MaxWait = patience }, quotingPod{hold: func() {}}.start(t, limit))
 			client := g.grpcClient(t)
 			var calls sync.WaitGroup
 			for range 8 {

@@ -287,7 +287,7 @@ func TestGRPCStreamThatBeginsWithItsPodsDeath(t *testing.T) {
 		_, _ = w.Write(append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(message))), message...))
 	})
 	_, healthy := callPods(t, 1)
-	g = newRig(t, func(o *proxy.Options) {
+	g = newRig(t, func(o *options) {
 		withResume(t)(o)
 		o.Check = func(_ context.Context, id core.PodID) {
 			if id == "a" {

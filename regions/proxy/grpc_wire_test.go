@@ -214,14 +214,14 @@ func TestSilentCalls(t *testing.T) {
 		return err
 	}}
 	const short = time.Second
-	for name, tune := range map[string]func(*proxy.Options){
-		"token": func(o *proxy.Options) { o.Limits.Token = short },
-		"total": func(o *proxy.Options) { o.Limits.Total = short },
+	for name, tune := range map[string]func(*options){
+		"token": func(o *options) { o.Limits.Token = short },
+		"total": func(o *options) { o.Limits.Total = short },
 	} {
 		for _, profile := range []bool{false, true} {
 			for _, half := range []bool{false, true} {
 				runInVirtualTime(t, name+map[bool]string{true: ", text"}[profile]+map[bool]string{true: ", half-closed"}[half], func(t *testing.T) {
-					g := newRig(t, func(o *proxy.Options) {
+					g := newRig(t, func(o *options) {
 						if profile {
 							withResume(t)(o)
 						}
@@ -261,7 +261,7 @@ func TestIdleClientTripsNoPodTimeout(t *testing.T) {
 	t.Parallel()
 	_, addrs := callPods(t, 1)
 	const token = 2 * time.Second
-	g := newRig(t, func(o *proxy.Options) {
+	g := newRig(t, func(o *options) {
 		withResume(t)(o)
 		o.Limits.Token, o.Limits.FirstByte = token, token
 	}, addrs...)
@@ -294,7 +294,7 @@ func TestHTTP2TimeoutIsNotRetried(t *testing.T) {
 		asked.Add(1)
 		<-r.Context().Done()
 	}
-	short := func(o *proxy.Options) { o.Limits.FirstByte = 200 * time.Millisecond }
+	short := func(o *options) { o.Limits.FirstByte = 200 * time.Millisecond }
 	runInVirtualTime(t, "pod", func(t *testing.T) {
 		asked.Store(0)
 		g := newRig(t, short, startH2(t, silent), startH2(t, silent))
@@ -307,7 +307,7 @@ func TestHTTP2TimeoutIsNotRetried(t *testing.T) {
 	runInVirtualTime(t, "region", func(t *testing.T) {
 		asked.Store(0)
 		to := &fakeSpiller{urls: []string{"http://" + startH2(t, silent), "http://" + startH2(t, silent)}}
-		g := newRig(t, func(o *proxy.Options) { short(o); withSpiller(to)(o) })
+		g := newRig(t, func(o *options) { short(o); withSpiller(to)(o) })
 		res, text, err := g.post("/v2/models/llama/generate", "{}")
 		if err != nil || res.StatusCode != http.StatusGatewayTimeout || asked.Load() != 1 {
 			t.Errorf("%v %s %v, %d attempts", res, text, err, asked.Load())
@@ -362,7 +362,7 @@ func TestAStatusAloneStaysAlone(t *testing.T) {
 // TestGRPCSpillsOneHop: a call goes one hop, over the same protocol.
 func TestGRPCSpillsOneHop(t *testing.T) {
 	_, addrs := callPods(t, 1)
-	there := newRig(t, func(o *proxy.Options) { o.Region = "there" }, addrs...)
+	there := newRig(t, func(o *options) { o.Region = "there" }, addrs...)
 	here := newRig(t, withSpiller(&fakeSpiller{urls: []string{there.url}, knows: true})) // no pods
 	c := here.openGRPCStream(t)
 	if err := c.Send(generation("1", 3)); err != nil {

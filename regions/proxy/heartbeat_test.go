@@ -14,7 +14,6 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/formats/keepalive"
 	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
-	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
 // readByLine returns the name and data of each event but pings. Like openai-go before 3.43, it ends an event at every
@@ -118,7 +117,7 @@ func TestKeepAlivesChangeNoEvent(t *testing.T) {
 			t.Run(path+" "+name, func(t *testing.T) {
 				t.Parallel()
 				gate := make(chan struct{})
-				g := newVLLMRig(t, func(o *proxy.Options) { o.Limits.KeepAlive = c.own }, gated(c.start, gate, writes(c.rest)))
+				g := newVLLMRig(t, func(o *options) { o.Limits.KeepAlive = c.own }, gated(c.start, gate, writes(c.rest)))
 				text := readAcrossSilence(t, g.openAs(t, path, core.Query{Request: core.Request{Frontend: api.frontend}}), c.last, gate)
 				for _, got := range [][]string{readByLine(text), readByBlankLine(text)} {
 					// Triton's stream has no last event, so a keep-alive may precede its end.
@@ -141,7 +140,7 @@ func writes(text string) http.HandlerFunc {
 func TestKeepAliveBeforeTheEndIsCompleted(t *testing.T) {
 	t.Parallel()
 	gate := make(chan struct{})
-	g := newVLLMRig(t, func(o *proxy.Options) { o.Limits.KeepAlive = time.Millisecond }, gated(`data: {"text_output":"你好"}`+"\n\n", gate, writes("")))
+	g := newVLLMRig(t, func(o *options) { o.Limits.KeepAlive = time.Millisecond }, gated(`data: {"text_output":"你好"}`+"\n\n", gate, writes("")))
 	text := readAcrossSilence(t, g.openAs(t, "/v2/models/llama/generate_stream", core.Query{Request: core.Request{Frontend: core.HTTP}}), "你好", gate)
 	if !slices.Equal(readByLine(text), []string{` {"text_output":"你好"}`, ` {"text_output":""}`}) {
 		t.Errorf("got %q", text)
@@ -159,7 +158,7 @@ func TestKeepAlivesThatAreComments(t *testing.T) {
 		"the pod's own": {"", 0, ": ping\n\n", keepalive.Comment},
 	} {
 		gate := make(chan struct{})
-		g := newVLLMRig(t, func(o *proxy.Options) { o.Limits.KeepAlive = c.own }, gated(c.start, gate, writes(firstChunk+closingChunk+doneEvent)))
+		g := newVLLMRig(t, func(o *options) { o.Limits.KeepAlive = c.own }, gated(c.start, gate, writes(firstChunk+closingChunk+doneEvent)))
 		text := readAcrossSilence(t, g.openAs(t, chatURL, core.Query{Request: core.Request{Frontend: core.OpenAI, From: c.from}}), "", gate)
 		if !strings.HasPrefix(text, c.want) || strings.ReplaceAll(text, c.want, "") != firstChunk+closingChunk+doneEvent {
 			t.Errorf("%s: got %q", name, text)

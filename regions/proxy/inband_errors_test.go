@@ -7,7 +7,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
-	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
 // TestGRPCInBandErrors checks that in-band errors are counted but do not by themselves
@@ -17,7 +16,7 @@ func TestGRPCInBandErrors(t *testing.T) {
 		for _, name := range []string{"the request's", "the pod's", "the client's words"} {
 			t.Run(fmt.Sprintf("%s, known %v", name, known), func(t *testing.T) {
 				pods, addrs := callPods(t, 1)
-				var tune func(*proxy.Options)
+				var tune func(*options)
 				if known {
 					tune = withResume(t)
 				}

@@ -14,8 +14,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
-func limits(change func(*proxy.Limits)) func(*proxy.Options) {
-	return func(o *proxy.Options) { change(&o.Limits) }
+func limits(change func(*proxy.Limits)) func(*options) {
+	return func(o *options) { change(&o.Limits) }
 }
 
 func TestPodStallsBeforeResponse(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 // the model: the clients of a region that was cut off arrive here with the same requests. The requests end as they do
 // when any client disconnects.
 func (p *Proxy) disconnectLostOrigins(model core.ModelName, attempts []*attempt) {
-	if p.WaitingFor(model) == 0 {
+	if p.local.Queue.WaitingFor(model) == 0 {
 		return
 	}
 	for _, a := range attempts {

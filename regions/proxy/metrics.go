@@ -128,8 +128,7 @@ func (p *Proxy) forget(ended metricseries.Ended) {
 	p.metrics.models.Forget(ended.Model)
 	p.metrics.counts.forget(ended.Model)
 	p.inFlight.forget(ended.Model)
-	p.copies.Forget(ended.Model)
-	p.futility.Forget(ended.Model)
+	p.local.Forget(ended.Model)
 }
 
 // observeTTFT records the time to the first output of a response. isToken is true if that output is
@@ -154,7 +153,7 @@ func (x *exchange) countEnd() {
 		x.end = core.EndClientGone
 	}
 	m := x.proxy.metrics
-	if !x.known && !x.proxy.opts.Pool.HasModel(x.req.Model) && !x.isForwarded() {
+	if !x.known && !x.proxy.local.Pool.HasModel(x.req.Model) && !x.isForwarded() {
 		m.requests.WithLabelValues(otherModel, x.end.String()).Inc()
 		return
 	}

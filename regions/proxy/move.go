@@ -31,7 +31,7 @@ func (p *Proxy) MoveLeaving(emptyBy time.Time) {
 	} else if p.emptyingSince.IsZero() {
 		p.emptyingSince = now
 	}
-	p.emptying.Store(emptying)
+	p.local.Places.Emptying.Store(emptying)
 	if !emptying && grace == 0 {
 		return
 	}
@@ -95,14 +95,14 @@ func (p *Proxy) moveOff(now, deadline time.Time, attempts []*attempt, emptying b
 		}
 		var lease *pool.Lease
 		if !emptying {
-			lease, _ = p.opts.Pool.Claim(now, a.elsewhere(true))
+			lease, _ = p.local.Pool.Claim(now, a.elsewhere(true))
 		}
 		if lease != nil {
 			claimed = append(claimed, lease)
 		}
 		// Without a free slot the stream stays, because waiting for one could fail it early. A region that is
 		// being emptied takes a stream back if its peers are full.
-		leavesRegion := lease == nil && (emptying || !p.opts.Pool.HasOther(a.elsewhere(true), a.place.PodID()))
+		leavesRegion := lease == nil && (emptying || !p.local.Pool.HasOther(a.elsewhere(true), a.place.PodID()))
 		if lease != nil || leavesRegion && a.hasDestination(now, true, false) {
 			a.departure.CompareAndSwap(staying, moving)
 			due--

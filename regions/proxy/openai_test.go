@@ -157,7 +157,7 @@ func TestSeveralChoices(t *testing.T) {
 	pod := eventsPod(t, &asked, func(int32) ([]string, bool) {
 		return []string{say(0, " a", "null"), say(1, " b", "null"), say(0, " a", `"stop"`), say(1, " b", "null")}, true
 	})
-	for _, tune := range []func(*proxy.Options){nil, withResume(t)} {
+	for _, tune := range []func(*options){nil, withResume(t)} {
 		g := newRig(t, tune, pod)
 		g.setFingerprints(1)
 		for _, body := range []string{`{"prompt":"x","n":2,"stream":true,"max_tokens":99}`, `{"prompt":["x","y"],"stream":true,"max_tokens":99}`, `{"prompt":"x","strange":2,"stream":true}`} {

@@ -12,30 +12,23 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/internal/core"
-	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
-	"github.com/rhumb-lb/rhumb/regions/placement/admit"
-	"github.com/rhumb-lb/rhumb/regions/placement/place"
-	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/placement"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
 
-// Options configures a [Proxy]. Region and Pool are required.
+// Options configures a [Proxy]. Local is required.
 type Options struct {
 	// Region is the local region, as reported to clients and peer regions.
 	Region core.RegionID
-	// Pool supplies pods. Its owner must call [Proxy.Free] when a slot may have become free.
-	Pool *pool.Pool
-	// Spill supplies peer regions when Pool has no slot. Nil disables spillover.
-	Spill place.Spiller
+	// Local supplies pods and other regions, and queues requests until one has room.
+	Local *placement.Region
 	// Vouch returns the signed token with which a spillover request authenticates itself to the
 	// region that it is sent to. The default returns the region's name, which no gateway accepts.
 	Vouch func(to core.RegionID, req core.Query) string
 	// BlockedHolders returns the other regions that could serve a request, if the links to all of them are blocked, and
 	// whether this region could serve it if it had a pod. It may be nil.
 	BlockedHolders func(time.Time, core.Query) (blocked []core.RegionID, isHeldHere bool)
-	// Admit configures the queue.
-	Admit admit.Options
 	// Observe receives passive health observations. It runs on the request path and must not
 	// block. It may be nil.
 	Observe func(core.Observation)
@@ -54,8 +47,6 @@ type Options struct {
 	// AdapterPods returns the pods that have a LoRA adapter, or nil if the region does not know it. It must not block.
 	// It may be nil.
 	AdapterPods func(adapter core.ModelName) []core.PodID
-	// Prefixes, if not nil, records the prompts of a gRPC stream's later messages, which get no lease of their own.
-	Prefixes *prefix.Index
 	// ReportsLoad reports whether a pod can send load reports for a model. It must
 	// not block. If it is nil, every pod is asked.
 	ReportsLoad func(core.PodID, core.ModelName) bool
@@ -180,9 +171,14 @@ func DefaultLimits() Limits {
 	}
 }
 
-// DefaultOptions returns options with the default limits and queue settings.
-func DefaultOptions(region core.RegionID, pods *pool.Pool) Options {
-	return Options{Region: region, Pool: pods, Limits: DefaultLimits(), Admit: admit.DefaultOptions()}
+// Placement returns the limits on the request's attempts.
+func (l Limits) Placement() placement.Limits {
+	return placement.Limits{Rest: l.Rest, Replays: l.Replays, Misses: l.Misses}
+}
+
+// DefaultOptions returns options with the default limits.
+func DefaultOptions(local *placement.Region) Options {
+	return Options{Region: local.Places.Region, Local: local, Limits: DefaultLimits()}
 }
 
 func (o Options) withDefaults() Options {
@@ -192,9 +188,6 @@ func (o Options) withDefaults() Options {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	o.Admit = admitOrDefault(o.Admit)
-	o.Admit.Now = o.Now
-	o.Admit.Registry = o.Registry
 	if o.Observe == nil {
 		o.Observe = func(core.Observation) {}
 	}
@@ -229,12 +222,5 @@ func (o Options) withDefaults() Options {
 		o.Dial = link.Dialer().DialContext
 	}
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-	return o
-}
-
-func admitOrDefault(o admit.Options) admit.Options {
-	if o.MaxWait == 0 && o.StalledWait == 0 {
-		return admit.DefaultOptions()
-	}
 	return o
 }

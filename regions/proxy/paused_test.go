@@ -20,8 +20,8 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/memnet"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/placement"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
@@ -29,6 +29,7 @@ import (
 
 // virtualRig is a proxy in front of vLLM pods a, b, c …, for use in virtual time. Only a is ready at first.
 type virtualRig struct {
+	local  *placement.Region
 	t      *testing.T
 	pool   *pool.Pool
 	proxy  *proxy.Proxy
@@ -38,21 +39,17 @@ type virtualRig struct {
 	check  func(core.PodID) // stands for a round of health checks; may be nil
 }
 
-func newVirtualRig(t *testing.T, pods int, pod http.HandlerFunc, tune ...func(*proxy.Options)) *virtualRig {
+func newVirtualRig(t *testing.T, pods int, pod http.HandlerFunc, tune ...func(*options)) *virtualRig {
 	l := memnet.Listen(&net.TCPAddr{})
 	server := &http.Server{Handler: pod}
 	go func() { _ = server.Serve(l) }()
-	remembering := pool.DefaultOptions()
-	remembering.Prefixes = new(prefix.Index)
-	g := &virtualRig{t: t, pool: pool.New(remembering)}
+	g := &virtualRig{t: t}
 	for i := range pods {
 		g.pods = append(g.pods, core.Pod{
 			ID: core.PodID(rune('a' + i)), OpenAI: netip.MustParseAddrPort(fmt.Sprint("192.0.2.1:", i+1)), Models: []core.PodModel{{Name: llama, Slots: 8}},
 		})
 	}
-	g.pool.SetPods(time.Now(), g.pods)
-	g.admit("a")
-	o := proxy.DefaultOptions("here", g.pool)
+	o := defaultOptions()
 	o.Engine = func(core.PodID) string { return cmp.Or(g.engine, engine.VLLM) }
 	o.Check = func(_ context.Context, pod core.PodID) {
 		if g.check != nil {
@@ -66,7 +63,10 @@ func newVirtualRig(t *testing.T, pods int, pod http.HandlerFunc, tune ...func(*p
 	for _, change := range tune {
 		change(&o)
 	}
-	g.proxy = proxy.New(o)
+	g.local, g.proxy = o.start(pool.DefaultOptions())
+	g.pool = g.local.Pool
+	g.pool.SetPods(time.Now(), g.pods)
+	g.admit("a")
 	t.Cleanup(func() {
 		g.proxy.CloseIdle()
 		_ = server.Close()
@@ -90,7 +90,7 @@ func (g *virtualRig) stream(body string, fields ...string) (*httptest.ResponseRe
 // pause sends a request to pod a, which pauses for ten minutes less a second. The pause begins after head, the start
 // of a stream, or else before any response. The pod passes its last health check at the given time after the request.
 // pause returns the response and how long it took.
-func pause(t *testing.T, others int, body, head string, passed time.Duration, tune ...func(*proxy.Options)) (string, time.Duration) {
+func pause(t *testing.T, others int, body, head string, passed time.Duration, tune ...func(*options)) (string, time.Duration) {
 	g := newVirtualRig(t, 1+others, firstThen(1, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		w.Header().Set("Content-Type", "text/event-stream")
@@ -157,7 +157,7 @@ func TestRequestThatIsAlwaysRefusedDelaysNoOther(t *testing.T) {
 			} else {
 				healthy(w, r)
 			}
-		}, func(o *proxy.Options) { o.Limits.KeepAlive = 0 }) // one that is due could commit the status before a refusal
+		}, func(o *options) { o.Limits.KeepAlive = 0 }) // one that is due could commit the status before a refusal
 		var refused sync.WaitGroup
 		refused.Go(func() {
 			if w, took := g.stream(streamChat, "Test-Refuse", "1"); w.Code != http.StatusTooManyRequests || took < 30*time.Second {
@@ -219,7 +219,7 @@ func (fullPeer) HasTarget(time.Time, core.Query) bool { return true }
 
 func TestLoneRequestLeavesAPausedPodIfAnotherRegionWouldRemain(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		text, took := pause(t, 1, streamChat, "", -time.Second, func(o *proxy.Options) { o.Spill = fullPeer{new(fakeSpiller)} })
+		text, took := pause(t, 1, streamChat, "", -time.Second, func(o *options) { o.Spill = fullPeer{new(fakeSpiller)} })
 		if !isWholeChat(text) || took != 5*time.Second {
 			t.Errorf("after %s, want 5s, got\n%s", took, text)
 		}

@@ -192,7 +192,7 @@ func TestSpillPassesOverAHungPeer(t *testing.T) {
 		t.Cleanup(func() { close(done) }) // before the listener is waited for
 		there := newPeer(t, enableBothProtocols, echo("there"))
 		to := &fakeSpiller{urls: []string{"http://" + hung, there.URL}}
-		g := newRig(t, func(o *proxy.Options) {
+		g := newRig(t, func(o *options) {
 			o.Spill, o.Limits = to, proxy.DefaultLimits()
 			o.Limits.Dial = 200 * time.Millisecond
 		})

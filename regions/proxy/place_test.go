@@ -53,12 +53,12 @@ func (g *rig) fill(t *testing.T, pods, n int) (ended *sync.WaitGroup) {
 		for _, v := range g.metric("rhumb_proxy_in_flight") {
 			held += v
 		}
-		return held == float64(pods*rigSlots) && g.proxy.Waiting()[llama] == n
+		return held == float64(pods*rigSlots) && g.local.Queue.Waiting()[llama] == n
 	}, "all slots are taken")
 	return ended
 }
 
-func withLongQueueWait(o *proxy.Options) { o.Admit.MaxWait = patience }
+func withLongQueueWait(o *options) { o.Admit.MaxWait = patience }
 
 func TestRequestsWaitForASlot(t *testing.T) {
 	pod, letGo := holdingPod(t)
@@ -86,7 +86,7 @@ func TestQueueTimeoutSetsRetryAfter(t *testing.T) {
 // TestFullQueueWithoutPods checks that an immediate rejection distinguishes busy pods from no
 // pods.
 func TestFullQueueWithoutPods(t *testing.T) {
-	g := newRig(t, func(o *proxy.Options) { o.Admit.Bound = 1; withLongQueueWait(o) }, startPod(t, echo("a")))
+	g := newRig(t, func(o *options) { o.Admit.Bound = 1; withLongQueueWait(o) }, startPod(t, echo("a")))
 	g.pool.SetChecks(time.Now(), "a", llama, verdict.Checks{Finding: verdict.NotReady})
 	var first sync.WaitGroup
 	first.Go(func() {
@@ -94,7 +94,7 @@ func TestFullQueueWithoutPods(t *testing.T) {
 			t.Errorf("%v %q %v", res, text, err)
 		}
 	})
-	rhumbtest.Eventually(t, patience, func() bool { return g.proxy.Waiting()[llama] == 1 }, "the first waits")
+	rhumbtest.Eventually(t, patience, func() bool { return g.local.Queue.Waiting()[llama] == 1 }, "the first waits")
 	res, text, err := g.post("/v2/models/llama/generate", "{}")
 	if err != nil || res.StatusCode != http.StatusServiceUnavailable || res.Header.Get(proxy.ReasonHeader) != "no-pod" {
 		t.Errorf("%v %q %v, want 503 for no-pod", res, text, err)
@@ -165,7 +165,7 @@ func TestOverflowingQueueSpills(t *testing.T) {
 			there := newPeer(t, enableBothProtocols, echo("there"))
 			to := &fakeSpiller{knows: true}
 			pod, letGo := holdingPod(t)
-			g := newRig(t, func(o *proxy.Options) {
+			g := newRig(t, func(o *options) {
 				o.Spill = to
 				withLongQueueWait(o)
 				o.Admit.OverflowAbove, o.Admit.OverflowBelow = 20*time.Millisecond, time.Millisecond

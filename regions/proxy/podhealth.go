@@ -23,7 +23,7 @@ func (a *podAttempt) condition(now time.Time) evict.Destination {
 		at.Kind = evict.Router
 	}
 	if at.Health == evict.Unanswering && !at.Redundant {
-		at.Redundant = a.x.proxy.places.CanMove(now, core.Query{Request: core.Request{Model: a.x.req.Model}}, false, false)
+		at.Redundant = a.x.proxy.local.Places.CanMove(now, core.Query{Request: core.Request{Model: a.x.req.Model}}, false, false)
 	}
 	return at
 }

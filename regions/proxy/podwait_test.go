@@ -17,7 +17,6 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
-	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
 func TestWaitInsideAPodIsNotBilled(t *testing.T) {
@@ -118,7 +117,7 @@ func newForwardingRig(t *testing.T, peer *recordingRig) *recordingRig {
 		peer.proxy.Forward(w, r, core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, From: "here"}})
 	})
 	to := queueingPeer{&fakeSpiller{urls: []string{"http://" + addr}}}
-	return newRecordingRig(t, engine.Generic, func(o *proxy.Options) { o.Spill = to })
+	return newRecordingRig(t, engine.Generic, func(o *options) { o.Spill = to })
 }
 
 type queueingPeer struct{ *fakeSpiller }

@@ -55,7 +55,7 @@ func (p *Proxy) localHolders() map[core.ModelName]overload.Holders {
 		}
 		terms[model] = h
 	}
-	p.admission.EachUser(add)
+	p.local.Queue.EachUser(add)
 	p.evicting.Lock()
 	defer p.evicting.Unlock()
 	for at, attempts := range p.inFlight.list() {
@@ -69,7 +69,7 @@ func (p *Proxy) localHolders() map[core.ModelName]overload.Holders {
 }
 
 func (p *Proxy) isGone(f overload.FailingPod) bool {
-	pod, known := p.opts.Pool.Pod(core.PodID(f.Pod), core.ModelName(f.Model))
+	pod, known := p.local.Pool.Pod(core.PodID(f.Pod), core.ModelName(f.Model))
 	return !known || pod.State == core.PodGone
 }
 

@@ -46,12 +46,9 @@ import (
 	lru "github.com/hashicorp/golang-lru/v2"
 
 	"github.com/rhumb-lb/rhumb/internal/core"
-	"github.com/rhumb-lb/rhumb/internal/routing/evict"
 	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
 	"github.com/rhumb-lb/rhumb/internal/transport/deadlines"
-	"github.com/rhumb-lb/rhumb/regions/placement/admit"
-	"github.com/rhumb-lb/rhumb/regions/placement/place"
-	"github.com/rhumb-lb/rhumb/regions/placement/retry"
+	"github.com/rhumb-lb/rhumb/regions/placement"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
@@ -80,26 +77,18 @@ const (
 // Proxy forwards requests to the pods of one region. It is safe for concurrent
 // use.
 type Proxy struct {
-	opts        Options
-	limits      atomic.Pointer[Limits]
-	routes      atomic.Pointer[map[core.ModelName]Route]
-	links       *link.Links
-	admission   *admit.Admission
-	queueLimits atomic.Pointer[admit.Options]
-	budgets     retry.Budgets
-	futility    retry.Futility
-	copies      evict.Budgets
-	suspects    suspect.Pods
-	podErrors   poderrors.Pods
-	killers     *killers
-	inFlight    inFlight
-	evicting    sync.Mutex   // held while running attempts are reviewed, and while one changes its exchange
-	reviewed    time.Time    // when MoveStalled last ran; guarded by evicting
-	spilledIn   place.Guests // counts requests from other regions that run on local pods
-	places      place.Places
-	// emptying means that requests prefer other regions. The next two fields belong to MoveLeaving: since when they do,
-	// and when each draining pod was first seen.
-	emptying      atomic.Bool
+	opts      Options
+	limits    atomic.Pointer[Limits]
+	routes    atomic.Pointer[map[core.ModelName]Route]
+	links     *link.Links
+	local     *placement.Region
+	suspects  suspect.Pods
+	podErrors poderrors.Pods
+	killers   *killers
+	inFlight  inFlight
+	evicting  sync.Mutex // held while running attempts are reviewed, and while one changes its exchange
+	reviewed  time.Time  // when MoveStalled last ran; guarded by evicting
+	// These fields belong to MoveLeaving: since when requests prefer other regions, and when each draining pod was first seen.
 	emptyingSince time.Time
 	notices       map[core.Seat]time.Time
 
@@ -120,43 +109,24 @@ type Proxy struct {
 func New(o Options) *Proxy {
 	o = o.withDefaults()
 	p := &Proxy{
-		opts:      o,
-		inFlight:  inFlight{at: map[core.Seat]map[*attempt]struct{}{}},
-		killers:   newKillers(),
-		links:     link.New(link.Options{Dial: o.Dial, DialPod: o.DialPod, Timeout: o.Limits.Dial, TLS: o.SpillTLS, RegionTimeout: o.RegionTimeout, Now: o.Now}),
-		admission: admit.New(o.Admit),
-		log:       o.Logger.With("component", "proxy"),
-		metrics:   newMetrics(o.Registry),
+		opts:     o,
+		inFlight: inFlight{at: map[core.Seat]map[*attempt]struct{}{}},
+		killers:  newKillers(),
+		links:    link.New(link.Options{Dial: o.Dial, DialPod: o.DialPod, Timeout: o.Limits.Dial, TLS: o.SpillTLS, RegionTimeout: o.RegionTimeout, Now: o.Now}),
+		local:    o.Local,
+		log:      o.Logger.With("component", "proxy"),
+		metrics:  newMetrics(o.Registry),
 	}
 	p.dismissed, p.dismiss = context.WithCancel(context.Background())
 	p.owners, _ = lru.New[uint64, core.PodID](maxOwners)        // fails only for a size below 1
 	p.rejecters, _ = lru.New[rejecter, time.Time](maxRejecters) // fails only for a size below 1
-	p.places = place.Places{Region: o.Region, Pool: o.Pool, Spill: o.Spill, Guests: &p.spilledIn, Emptying: &p.emptying}
 	p.notices = map[core.Seat]time.Time{}
 	p.unacknowledged = outage.Unacknowledged
 	p.SetLimits(o.Limits)
 	p.SetRoutes(o.Routes)
-	p.queueLimits.Store(&o.Admit)
 	metricseries.SweeperOf(o.Registry).OnEnd(p.forget)
 	return p
 }
-
-// SetQueueLimits replaces the limits of [Options.Admit]; see [admit.Admission.SetLimits]. It must not be called concurrently.
-func (p *Proxy) SetQueueLimits(o admit.Options) {
-	p.queueLimits.Store(new(p.admission.SetLimits(admitOrDefault(o))))
-}
-
-// Free signals to queued requests that a slot for the model may have become free.
-func (p *Proxy) Free(m core.ModelName) { p.admission.Free(m) }
-
-// Refused returns the number of requests per model that were recently rejected without waiting.
-func (p *Proxy) Refused() map[core.ModelName]int { return p.admission.Refused() }
-
-// Waiting returns the number of queued requests per model.
-func (p *Proxy) Waiting() map[core.ModelName]int { return p.admission.Waiting() }
-
-// WaitingFor returns the number of queued requests for one model.
-func (p *Proxy) WaitingFor(m core.ModelName) int { return p.admission.WaitingFor(m) }
 
 // SetLimits replaces the limits for new requests, except for Dial. Pooled connections stay
 // open.

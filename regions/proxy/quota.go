@@ -37,7 +37,7 @@ func (x *exchange) awaitQuota() error {
 
 func (x *exchange) queueForQuota(now time.Time, quota core.Quota) error {
 	x.search.Begin(now)
-	if !x.proxy.opts.Pool.HasModel(x.req.Model) && x.search.RefuseUnlessServedElsewhere(now) { // clients must not create queues
+	if !x.proxy.local.Pool.HasModel(x.req.Model) && x.search.RefuseUnlessServedElsewhere(now) { // clients must not create queues
 		_, err := x.found()
 		return err
 	}
@@ -70,7 +70,7 @@ func (x *exchange) queueForQuota(now time.Time, quota core.Quota) error {
 // quotaTimeout returns how long a request may wait for a limit. Neither idle pods nor a fallback are a reason to end that
 // wait sooner. alsoForSlot reports that the same timeout applies to the wait for a slot.
 func (p *Proxy) quotaTimeout(req core.Request, quota core.Quota) (wait time.Duration, alsoForSlot bool) {
-	limits := p.queueLimits.Load()
+	limits := p.local.QueueLimits()
 	forSlot := limits.WaitLimit(req)
 	req.MaxWait = quota.MaxWait()
 	wait = max(limits.WaitLimit(req), limits.BusyWaitLimit(req))
@@ -87,7 +87,7 @@ func (p *Proxy) AwaitQuota(ctx context.Context, req core.Request, quota core.Quo
 func (p *Proxy) awaitQuota(ctx context.Context, entry admit.Entry, since time.Time, wait time.Duration, quota core.Quota, givesUp func(time.Time) bool) bool {
 	entry.Awaits, entry.MaxWait = core.ForLimit, max(wait, time.Nanosecond)
 	result := core.LimitBusy
-	err := p.admission.Enter(ctx, entry, since, func(now time.Time, _ admit.Line) admit.Verdict {
+	err := p.local.Queue.Enter(ctx, entry, since, func(now time.Time, _ admit.Line) admit.Verdict {
 		if givesUp(now) {
 			return admit.Done
 		}
@@ -100,7 +100,7 @@ func (p *Proxy) awaitQuota(ctx context.Context, entry admit.Entry, since time.Ti
 }
 
 // FreeLimit signals to queued requests that one of a key and its team has ended its reservation.
-func (p *Proxy) FreeLimit(team, key string) { p.admission.FreeLimit(team, key) }
+func (p *Proxy) FreeLimit(team, key string) { p.local.Queue.FreeLimit(team, key) }
 
 // quotaError refuses a request because of its own limits, which is no failure of the model.
 func quotaError(quota core.Quota) errorResponse {

@@ -66,7 +66,7 @@ func newTenantsRig(t *testing.T, slots int, memory int64, teams map[string]budge
 	g := &tenantsRig{tokens: map[string]string{}}
 	g.ctx, g.hangUp = context.WithCancel(context.Background())
 	addr := netip.MustParseAddrPort(startPod(t, g.servePod))
-	g.rig = newRig(t, func(o *proxy.Options) {
+	g.rig = newRig(t, func(o *options) {
 		o.Admit = admit.DefaultOptions()
 		o.Admit.Registry, o.Admit.Memory = o.Registry, cmp.Or(memory, o.Admit.Memory)
 	})

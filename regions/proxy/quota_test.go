@@ -205,12 +205,12 @@ func TestWaitForALimitIsShownButIsNoDemand(t *testing.T) {
 		if shown, gauge := g.limits()[0].Waiting, g.metric("rhumb_admit_waiting"); shown != 20 || !slices.Equal(gauge, []float64{20}) {
 			t.Errorf("status shows %d waiting requests and the metrics %v, want 20", shown, gauge)
 		}
-		if c := g.send(call{key: "other"}); c.waited() > 0 || g.proxy.WaitingFor(llama) > 0 {
-			t.Errorf("another key waited %v, and %d requests count as demand", c.waited(), g.proxy.WaitingFor(llama))
+		if c := g.send(call{key: "other"}); c.waited() > 0 || g.local.Queue.WaitingFor(llama) > 0 {
+			t.Errorf("another key waited %v, and %d requests count as demand", c.waited(), g.local.Queue.WaitingFor(llama))
 		}
 		c := g.send(call{key: "job", model: "chat", maxTokens: 100, headers: []string{"Rhumb-Max-Wait", "5"}})
-		if c.reason() != "limit-reserved" || c.waited() != 5*time.Second || !strings.Contains(c.response.Body.String(), "the team research") || len(g.proxy.Refused()) > 0 {
-			t.Errorf("got %s after %v: %s; refused as demand: %v", c.reason(), c.waited(), c.response.Body, g.proxy.Refused())
+		if c.reason() != "limit-reserved" || c.waited() != 5*time.Second || !strings.Contains(c.response.Body.String(), "the team research") || len(g.local.Queue.Refused()) > 0 {
+			t.Errorf("got %s after %v: %s; refused as demand: %v", c.reason(), c.waited(), c.response.Body, g.local.Queue.Refused())
 		}
 		g.clients.Wait()
 		if n := g.count(func(c *call) bool {

@@ -78,14 +78,14 @@ type vllmRig struct {
 	dead atomic.Bool // the next health check finds its pod down
 }
 
-func newVLLMRig(t *testing.T, tune func(*proxy.Options), pods ...http.HandlerFunc) *vllmRig {
+func newVLLMRig(t *testing.T, tune func(*options), pods ...http.HandlerFunc) *vllmRig {
 	t.Helper()
 	g := new(vllmRig)
 	var addrs []string
 	for _, pod := range pods {
 		addrs = append(addrs, startPod(t, pod))
 	}
-	g.rig = newRig(t, func(o *proxy.Options) {
+	g.rig = newRig(t, func(o *options) {
 		o.Admit.MaxWait = patience
 		o.Engine = func(core.PodID) string { return engine.VLLM }
 		o.Check = func(_ context.Context, pod core.PodID) {
@@ -226,7 +226,7 @@ func TestFullPodQueuesItsRequestAndStaysIn(t *testing.T) {
 					t.Errorf("got %d %s", status, text)
 				}
 			})
-			rhumbtest.Eventually(t, patience, func() bool { return g.proxy.WaitingFor(llama) == 1 }, "the request to queue")
+			rhumbtest.Eventually(t, patience, func() bool { return g.local.Queue.WaitingFor(llama) == 1 }, "the request to queue")
 			running.Done(time.Now(), core.Outcome{End: core.EndServed})
 			client.Wait()
 			g.waitForRelease()
@@ -278,7 +278,7 @@ func openAIRegions(t *testing.T, here http.HandlerFunc) *vllmRig {
 	mux := http.NewServeMux() // which turns away the attempt to speak HTTP/2
 	mux.Handle("POST "+chatURL, healthyChat(t))
 	there := "http://" + startPod(t, mux.ServeHTTP)
-	return newVLLMRig(t, func(o *proxy.Options) { o.Spill = announcedSpiller{fakeSpiller: &fakeSpiller{urls: []string{there}}} }, here, here, here)
+	return newVLLMRig(t, func(o *options) { o.Spill = announcedSpiller{fakeSpiller: &fakeSpiller{urls: []string{there}}} }, here, here, here)
 }
 
 func TestFailuresOfLivePodsAreRetriedInAnotherRegion(t *testing.T) {
@@ -354,7 +354,7 @@ func TestKeepAlivesLeaveRetriesPossible(t *testing.T) {
 			t.Parallel()
 			gate := make(chan struct{})
 			pod := firstThen(1, gated(c.start, gate, drop), c.next)
-			g := newVLLMRig(t, func(o *proxy.Options) { o.Limits.KeepAlive = c.own }, pod, pod)
+			g := newVLLMRig(t, func(o *options) { o.Limits.KeepAlive = c.own }, pod, pod)
 			res := g.open(chatURL, streamChat)
 			last := ""
 			if strings.Contains(c.start, "你好") {
@@ -370,7 +370,7 @@ func TestKeepAlivesLeaveRetriesPossible(t *testing.T) {
 
 func TestKeepAlivesAreNoTokens(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		g := newVLLMRig(t, func(o *proxy.Options) { o.Limits.Token = 50 * time.Millisecond }, func(w http.ResponseWriter, r *http.Request) {
+		g := newVLLMRig(t, func(o *options) { o.Limits.Token = 50 * time.Millisecond }, func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Content-Type", "text/event-stream")
 			for event := `data: {"choices":[{"delta":{"content":"a"}}]}`; r.Context().Err() == nil; event = ": keep-alive" {
 				fmt.Fprint(w, event, "\n\n")
@@ -386,7 +386,7 @@ func TestKeepAlivesAreNoTokens(t *testing.T) {
 
 func TestQueuedStreamGetsNoKeepAlive(t *testing.T) {
 	t.Parallel()
-	g := newVLLMRig(t, func(o *proxy.Options) { o.Limits.KeepAlive, o.Admit.MaxWait = time.Millisecond, 50*time.Millisecond }, healthyChat(t))
+	g := newVLLMRig(t, func(o *options) { o.Limits.KeepAlive, o.Admit.MaxWait = time.Millisecond, 50*time.Millisecond }, healthyChat(t))
 	for range 8 {
 		lease, _ := g.pool.Claim(time.Now(), core.Query{Request: core.Request{Model: llama}})
 		defer lease.Done(time.Now(), core.Outcome{End: core.EndServed})
@@ -394,5 +394,5 @@ func TestQueuedStreamGetsNoKeepAlive(t *testing.T) {
 	if status, text := g.chat(chatURL, streamChat); status != http.StatusTooManyRequests {
 		t.Errorf("got %d %s", status, text)
 	}
-	rhumbtest.Eventually(t, patience, func() bool { return g.proxy.WaitingFor(llama) == 0 }, "an empty queue")
+	rhumbtest.Eventually(t, patience, func() bool { return g.local.Queue.WaitingFor(llama) == 0 }, "an empty queue")
 }

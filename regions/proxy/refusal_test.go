@@ -16,7 +16,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
 // TestTrailersOnlyErrorRetries checks that a trailers-only error is retried only if its text shows
@@ -54,11 +53,11 @@ func TestTrailersOnlyErrorRetries(t *testing.T) {
 				h.Set("Grpc-Status", c.code)
 				h.Set("Grpc-Message", c.words)
 			}
-			var tune func(*proxy.Options)
+			var tune func(*options)
 			if c.profile {
 				tune = withResume(t)
 			}
-			g := newRig(t, func(o *proxy.Options) {
+			g := newRig(t, func(o *options) {
 				wait := o.Admit.MaxWait
 				if tune != nil {
 					tune(o)

@@ -16,11 +16,10 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
-	"github.com/rhumb-lb/rhumb/regions/placement/place"
+	"github.com/rhumb-lb/rhumb/regions/placement/place/placetest"
 	"github.com/rhumb-lb/rhumb/regions/placement/spill"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
-	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
 const (
@@ -64,11 +63,11 @@ func rejectsWith(status int) http.HandlerFunc {
 // rowSpiller adapts a real spiller to the proxy.
 type rowSpiller struct {
 	*spill.Spiller
-	place.SameCopies
+	placetest.SameCopies
 }
 
 // spillingTo makes a proxy spill to the given ones, in order.
-func spillingTo(peers ...*rig) func(*proxy.Options) {
+func spillingTo(peers ...*rig) func(*options) {
 	s := spill.New(spill.Options{
 		Region: "here", Names: gateway.NoFleet{}.Names,
 		Snapshot: func() core.Snapshot { return core.Snapshot{} }, Trips: func() []core.Trip { return nil },
@@ -81,7 +80,7 @@ func spillingTo(peers ...*rig) func(*proxy.Options) {
 		})
 	}
 	s.Heard(time.Now(), row)
-	return func(o *proxy.Options) { o.Spill = rowSpiller{Spiller: s} }
+	return func(o *options) { o.Spill = rowSpiller{Spiller: s} }
 }
 
 // wantBlameless fails if the pool or the probes hold anything against a pod.
@@ -162,7 +161,7 @@ func TestRejectionDuringUploadReachesTheClient(t *testing.T) {
 		_, _ = c.Read(make([]byte, 4<<10))
 		_, _ = io.WriteString(c, "HTTP/1.1 413 Too Large\r\nConnection: close\r\nContent-Length: 2\r\n\r\nno")
 	})
-	g := newRig(t, func(o *proxy.Options) { o.Limits.Buffer = 16 << 20 }, pod)
+	g := newRig(t, func(o *options) { o.Limits.Buffer = 16 << 20 }, pod)
 	res, text, err := g.post("/v2/models/llama/infer", strings.Repeat("x", 10<<20))
 	if err != nil || res.StatusCode != http.StatusRequestEntityTooLarge || text != "no" {
 		t.Fatalf("%v, %s", err, text)
@@ -181,7 +180,7 @@ func TestClosedKeepAliveIsNotPodFailure(t *testing.T) {
 		{"/v2/models/llama/infer", 2, 200 * time.Millisecond},
 	} {
 		now := time.Now()
-		g := newRig(t, func(o *proxy.Options) { o.Now = func() time.Time { return now } }, hangUpPod(t, new(atomic.Int32)))
+		g := newRig(t, func(o *options) { o.Now = func() time.Time { return now } }, hangUpPod(t, new(atomic.Int32)))
 		for range c.requests {
 			if _, text, err := g.post(c.path, "{}"); err != nil || text != "ok" {
 				t.Fatalf("%s: %v, %s", c.path, err, text)
@@ -194,7 +193,7 @@ func TestClosedKeepAliveIsNotPodFailure(t *testing.T) {
 
 func TestFirstByteLimitLastsUntilTheFirstToken(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		g := newRig(t, func(o *proxy.Options) { o.Limits.FirstByte = 50 * time.Millisecond }, startPod(t, func(w http.ResponseWriter, r *http.Request) {
+		g := newRig(t, func(o *options) { o.Limits.FirstByte = 50 * time.Millisecond }, startPod(t, func(w http.ResponseWriter, r *http.Request) {
 			sendChunks(w, r, emptyChunk)
 			<-r.Context().Done()
 		}))
@@ -219,9 +218,9 @@ func TestTTFTMeasuresOutput(t *testing.T) {
 			sendChunks(w, r, stopChunk, "[DONE]")
 		}, 50 * time.Millisecond},
 	} {
-		p := pool.New(pool.DefaultOptions())
+		g := newRig(t, nil)
+		p := g.pool
 		setOnlyPod(p, core.Pod{OpenAI: netip.MustParseAddrPort(startPod(t, c.pod))})
-		g := newRig(t, func(o *proxy.Options) { o.Pool = p })
 		_, _, _ = g.post("/v1/completions", streamedPrompt)
 		g.waitForRelease()
 		if got := p.Models(time.Now(), nil)[0].TTFT.Duration(); got < c.least || c.least == 0 && got != 0 {
@@ -271,7 +270,7 @@ func TestSlotAfterDisconnect(t *testing.T) {
 	} {
 		runInVirtualTime(t, c.name, func(t *testing.T) {
 			started, finish := make(chan struct{}), make(chan struct{})
-			g := newRig(t, func(o *proxy.Options) {
+			g := newRig(t, func(o *options) {
 				o.Engine = func(core.PodID) string { return c.engine }
 				o.FinishesStreams = func(core.PodID) bool { return c.streams && c.name != "cancelled" }
 				if c.name == "never ends" {

@@ -41,7 +41,7 @@ const (
 // setRemoteWaitLimit sets the longest that the request may wait, if the peer may queue it.
 func (a *peerAttempt) setRemoteWaitLimit() {
 	if lease, ok := a.place.Region.(*place.QueueLease); ok && lease.MayWait {
-		limits := a.x.proxy.queueLimits.Load()
+		limits := a.x.proxy.local.QueueLimits()
 		a.remoteWait.limit = max(limits.WaitLimit(a.x.req.Request), limits.BusyWaitLimit(a.x.req.Request))
 		if lease.IsFull {
 			a.remoteWait.state.Store(waitingThere)
@@ -104,7 +104,7 @@ func (x *exchange) queueRefusal(h http.Header) errorResponse {
 // awaitsRestart reports whether a request that takes no slot, and so does not queue, waits for the agent of the only
 // region that can serve it. It goes on waiting until the new agent has found its pods.
 func (x *exchange) awaitsRestart(now time.Time) bool {
-	if peers := x.proxy.opts.Spill; peers != nil && !x.isSpilledIn() && peers.Expects(now, x.req) {
+	if peers := x.proxy.local.Places.Spill; peers != nil && !x.isSpilledIn() && peers.Expects(now, x.req) {
 		x.outlastsRestart = true
 	}
 	return x.outlastsRestart
@@ -138,7 +138,7 @@ func (x *exchange) reportWaitState(state string) {
 
 // busyWait returns how long the request may wait here while its pods are working, or zero if it has a timeout.
 func (x *exchange) busyWait() time.Duration {
-	limit := x.proxy.queueLimits.Load().BusyWaitLimit(x.req.Request)
+	limit := x.proxy.local.QueueLimits().BusyWaitLimit(x.req.Request)
 	if hasRun := x.duplex() || x.req.Same != (core.Fingerprint{}); hasRun {
 		return limit
 	}

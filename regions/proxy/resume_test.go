@@ -25,12 +25,12 @@ import (
 var loaded = core.Fingerprint{Version: 1, ConfigHash: 7}
 
 // withResume makes a rig resume llama's streams.
-func withResume(tb testing.TB) func(*proxy.Options) {
+func withResume(tb testing.TB) func(*options) {
 	profile, err := resume.NewProfile("vllm")
 	if err != nil {
 		tb.Fatal(err)
 	}
-	return func(o *proxy.Options) {
+	return func(o *options) {
 		o.ExposePod, o.Admit.MaxWait = true, patience
 		o.Routes = map[core.ModelName]proxy.Route{llama: {Profile: profile}}
 	}
@@ -112,7 +112,7 @@ func TestCrashesAreNotSeen(t *testing.T) {
 		})
 		defer crash[i]()
 	}
-	g := newRig(t, func(o *proxy.Options) {
+	g := newRig(t, func(o *options) {
 		withResume(t)(o)
 		o.DialPod = func(ctx context.Context, network, addr string) (net.Conn, error) {
 			c, err := new(net.Dialer).DialContext(ctx, network, addr)
@@ -185,7 +185,7 @@ func TestCrashesAreNotSeen(t *testing.T) {
 // if resumption is disabled.
 func TestBufferedResponseRestarts(t *testing.T) {
 	pods, addrs := startTritons(t, 3)
-	g := newRig(t, func(o *proxy.Options) {
+	g := newRig(t, func(o *options) {
 		withResume(t)(o)
 		route := o.Routes[llama]
 		route.NoResume = true

@@ -124,7 +124,7 @@ func (x *exchange) decide(a *attempt, stage retry.Stage, stream retry.Stream) re
 	}
 	if step.Distrust {
 		a.handler.observe(core.SawAborted, x.proxy.opts.Now().Sub(a.begun))
-		x.proxy.opts.Pool.SuspectModel(x.req.Model)
+		x.proxy.local.Pool.SuspectModel(x.req.Model)
 	}
 	switch {
 	case a.cause == retry.NoState:

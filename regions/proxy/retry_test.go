@@ -12,7 +12,6 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/internal/core"
-	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
 // The faults of a pod, from the earliest to the latest.
@@ -205,7 +204,7 @@ func (c *deadConn) Write(p []byte) (int, error) {
 
 func TestUnsentInferIsRetried(t *testing.T) {
 	var last *deadConn
-	g := newRig(t, func(o *proxy.Options) {
+	g := newRig(t, func(o *options) {
 		o.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 			c, err := new(net.Dialer).DialContext(ctx, network, addr)
 			last = &deadConn{Conn: c}
@@ -222,7 +221,7 @@ func TestUnsentInferIsRetried(t *testing.T) {
 }
 
 func TestLocalErrorIsNotPodFailure(t *testing.T) {
-	g := newRig(t, func(o *proxy.Options) {
+	g := newRig(t, func(o *options) {
 		o.Dial = func(context.Context, string, string) (net.Conn, error) {
 			return nil, &net.OpError{Op: "dial", Err: syscall.EMFILE}
 		}

@@ -25,6 +25,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
+	"github.com/rhumb-lb/rhumb/regions/placement"
+	"github.com/rhumb-lb/rhumb/regions/placement/admit"
+	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
@@ -46,39 +49,40 @@ type rig struct {
 	client  *http.Client
 	reg     *prometheus.Registry
 	poolReg *prometheus.Registry
+	local   *placement.Region
 	proxy   *proxy.Proxy
 
 	mu     sync.Mutex
 	sights []core.Observation
 }
 
+// options are the settings of a proxy, and of the queue and the other regions that it uses.
+type options struct {
+	proxy.Options
+	Admit admit.Options
+	Spill place.Spiller
+}
+
+func defaultOptions() options {
+	return options{Options: proxy.Options{Region: "here", Limits: proxy.DefaultLimits()}, Admit: admit.DefaultOptions()}
+}
+
+func (o options) start(pools pool.Options) (*placement.Region, *proxy.Proxy) {
+	o.Admit.Now, o.Admit.Registry = o.Now, o.Registry
+	o.Local = placement.New(placement.Options{ID: o.Region, Pool: pools, Queue: o.Admit})
+	o.Local.Places.Spill = o.Spill
+	return o.Local, proxy.New(o.Options)
+}
+
 // newRig starts a proxy in front of pods at the given addresses; they are named
 // a, b, c … in that order.
-func newRig(tb testing.TB, tune func(*proxy.Options), pods ...string) *rig {
+func newRig(tb testing.TB, tune func(*options), pods ...string) *rig {
 	tb.Helper()
 	g := &rig{tb: tb, reg: prometheus.NewRegistry(), poolReg: prometheus.NewRegistry()}
 	pools := pool.DefaultOptions()
 	pools.Registry = g.poolReg
 	pools.CacheOverflow = func(core.ModelName) conversations.Overflow { return conversations.Wait } // only for pods that report a size
-	pools.OnFree = func(m core.ModelName) {
-		if g.proxy != nil { // nil during setup
-			g.proxy.Free(m)
-		}
-	}
-	g.pool = pool.New(pools)
-	var set []core.Pod
-	for i, addr := range pods {
-		set = append(set, core.Pod{
-			ID: core.PodID(rune('a' + i)), HTTP: netip.MustParseAddrPort(addr), GRPC: netip.MustParseAddrPort(addr), OpenAI: netip.MustParseAddrPort(addr),
-			Models: []core.PodModel{{Name: llama, Slots: 8}},
-		})
-	}
-	now := time.Now()
-	g.pool.SetPods(now, set)
-	for _, p := range set {
-		g.pool.SetChecks(now, p.ID, llama, verdict.Checks{Finding: verdict.Passing})
-	}
-	o := proxy.DefaultOptions("here", g.pool)
+	o := defaultOptions()
 	o.Registry = g.reg
 	if n := memoryOf(tb); n != nil {
 		o.Dial = n.Dial
@@ -92,7 +96,20 @@ func newRig(tb testing.TB, tune func(*proxy.Options), pods ...string) *rig {
 	if tune != nil {
 		tune(&o)
 	}
-	g.proxy = proxy.New(o)
+	g.local, g.proxy = o.start(pools)
+	g.pool = g.local.Pool
+	var set []core.Pod
+	for i, addr := range pods {
+		set = append(set, core.Pod{
+			ID: core.PodID(rune('a' + i)), HTTP: netip.MustParseAddrPort(addr), GRPC: netip.MustParseAddrPort(addr), OpenAI: netip.MustParseAddrPort(addr),
+			Models: []core.PodModel{{Name: llama, Slots: 8}},
+		})
+	}
+	now := time.Now()
+	g.pool.SetPods(now, set)
+	for _, p := range set {
+		g.pool.SetChecks(now, p.ID, llama, verdict.Checks{Finding: verdict.Passing})
+	}
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		model := llama
 		if m := r.Header.Get("Test-Model"); m != "" {

@@ -14,7 +14,7 @@ func (x *exchange) awaitRoom(now time.Time) (settled bool, err error) {
 	defer x.addToFairShare()
 	queued := x.queued(now)
 	queued.Awaits = core.ForCache
-	err = x.proxy.admission.Enter(x.ctx, queued, x.begun.Add(-x.forwardedWait.age), x.tryRoom)
+	err = x.proxy.local.Queue.Enter(x.ctx, queued, x.begun.Add(-x.forwardedWait.age), x.tryRoom)
 	x.markKnown()
 	to, _ := x.search.Found()
 	return err != nil || !to.None() || x.search.Resorted(), err

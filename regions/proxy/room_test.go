@@ -48,8 +48,8 @@ func TestLongPromptWaitsForRoomAndDelaysNoOther(t *testing.T) {
 	if status := <-send(t.Context(), hurried); status == http.StatusOK {
 		t.Error("a short timeout gets a request past the others")
 	}
-	if status := <-send(t.Context(), core.Query{Request: core.Request{Model: llama}}); status != http.StatusOK || g.proxy.WaitingFor(llama) > 0 {
-		t.Errorf("a short request got status %d, behind %d others", status, g.proxy.WaitingFor(llama))
+	if status := <-send(t.Context(), core.Query{Request: core.Request{Model: llama}}); status != http.StatusOK || g.local.Queue.WaitingFor(llama) > 0 {
+		t.Errorf("a short request got status %d, behind %d others", status, g.local.Queue.WaitingFor(llama))
 	}
 	awaitHeld(1)
 	running.Done(time.Now(), core.Outcome{End: core.EndServed})

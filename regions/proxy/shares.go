@@ -15,7 +15,7 @@ func (x *exchange) removeFromFairShare() { x.changeFairShare(-1) }
 // changeFairShare changes the number of places that the request holds or waits for, by which the queue shares the model.
 func (x *exchange) changeFairShare(by int) {
 	if x.fleet == nil { // a relayed request uses no place of this gateway
-		x.proxy.admission.Count(x.proxy.opts.Now(), &x.req.Request, by)
+		x.proxy.local.Queue.Count(x.proxy.opts.Now(), &x.req.Request, by)
 	}
 }
 
@@ -31,13 +31,5 @@ func (a *attempt) reportWork(now time.Time, out core.Outcome) {
 		generated = tokens.Output
 		out.PromptTokens = int(tokens.Input)
 	}
-	x.proxy.admission.Served(now, &x.req.Request, &out, generated)
-}
-
-// Holdings returns the places that keys hold here, for [Proxy.SetPeer] in the region's other agents.
-func (p *Proxy) Holdings() []uint64 { return p.admission.Holdings() }
-
-// SetPeer replaces the holdings of another agent of the region.
-func (p *Proxy) SetPeer(now time.Time, agent string, holdings []uint64) {
-	p.admission.SetPeer(now, agent, holdings)
+	x.proxy.local.Queue.Served(now, &x.req.Request, &out, generated)
 }

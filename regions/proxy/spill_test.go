@@ -15,13 +15,14 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
+	"github.com/rhumb-lb/rhumb/regions/placement/place/placetest"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
 // fakeSpiller is a Spiller that cycles through regions and records the outcomes.
 type fakeSpiller struct {
-	place.NoTargets
+	placetest.NoTargets
 	mu    sync.Mutex
 	urls  []string
 	asked int
@@ -82,14 +83,14 @@ func (e *fakeSpiller) check(t *testing.T, want ...core.End) {
 	}
 }
 
-func withSpiller(e *fakeSpiller) func(*proxy.Options) {
-	return func(o *proxy.Options) { o.Spill = e }
+func withSpiller(e *fakeSpiller) func(*options) {
+	return func(o *options) { o.Spill = e }
 }
 
 func TestSpillGoesOneHop(t *testing.T) {
 	var heard http.Header
 	var path string
-	there := newRig(t, func(o *proxy.Options) { o.Region = "there" }, startPod(t, func(w http.ResponseWriter, r *http.Request) {
+	there := newRig(t, func(o *options) { o.Region = "there" }, startPod(t, func(w http.ResponseWriter, r *http.Request) {
 		heard, path = r.Header.Clone(), r.URL.String()
 		echo("there")(w, r)
 	}))
@@ -220,7 +221,7 @@ func TestSpillOverTLS(t *testing.T) {
 	there.StartTLS()
 	t.Cleanup(there.Close)
 	to := &fakeSpiller{urls: []string{there.URL}}
-	here := newRig(t, func(o *proxy.Options) {
+	here := newRig(t, func(o *options) {
 		o.Spill = to
 		o.SpillTLS = &tls.Config{RootCAs: x509.NewCertPool()}
 		o.SpillTLS.RootCAs.AddCert(there.Certificate())
@@ -245,11 +246,11 @@ func TestResumeCountIsReported(t *testing.T) {
 		{"generate", "false", true},
 	} {
 		pods, addrs := startTritons(t, 2)
-		there := newRig(t, func(o *proxy.Options) { withResume(t)(o); o.Region = "there" }, addrs...)
+		there := newRig(t, func(o *options) { withResume(t)(o); o.Region = "there" }, addrs...)
 		there.setFingerprints(2)
 		asked := there
 		if c.spilled {
-			asked = newRig(t, func(o *proxy.Options) {
+			asked = newRig(t, func(o *options) {
 				withResume(t)(o)
 				o.Spill = &fakeSpiller{urls: []string{there.url}}
 			})

@@ -41,7 +41,7 @@ func (x *exchange) pin() {
 	}
 	// With no eligible pod and no known owner, do not pin the request. It then
 	// spills over, as the request that created the state must have done.
-	pods := x.proxy.opts.Pool.Eligible(x.req)
+	pods := x.proxy.local.Pool.Eligible(x.req)
 	if isLocal := len(pods) > 0 && !x.search.Futile(); isLocal || known {
 		x.candidates = searchOrder(key, pods, owner)
 		x.pinNext()
@@ -72,7 +72,7 @@ func (x *exchange) mayBeInAnotherRegion() bool {
 	if state.Kind != core.StateResponse || state.ID == "" || x.isSpilledIn() {
 		return false
 	}
-	peers := x.proxy.opts.Spill
+	peers := x.proxy.local.Places.Spill
 	return peers != nil && peers.HasOtherHolder(x.proxy.opts.Now(), x.req, x.attemptedRegion())
 }
 

@@ -226,7 +226,7 @@ func startTritons(t *testing.T, n int) (pods []*tritontest.Pod, addrs []string) 
 
 func TestCrashUnderStreams(t *testing.T) {
 	pods, addrs := startTritons(t, 3)
-	g := newRig(t, func(o *proxy.Options) { o.ExposePod, o.Admit.MaxWait = true, patience }, addrs...)
+	g := newRig(t, func(o *options) { o.ExposePod, o.Admit.MaxWait = true, patience }, addrs...)
 	const each, early = 50, 6
 	var failed, begun atomic.Int64
 	var all sync.WaitGroup

@@ -39,7 +39,7 @@ func (x *exchange) hasUntriedPod(current place.Place) bool {
 }
 
 func (x *exchange) hasPodBesides(these []core.PodID) bool {
-	return slices.ContainsFunc(x.proxy.opts.Pool.Eligible(x.req), func(pod core.PodID) bool { return !slices.Contains(these, pod) })
+	return slices.ContainsFunc(x.proxy.local.Pool.Eligible(x.req), func(pod core.PodID) bool { return !slices.Contains(these, pod) })
 }
 
 // compareWithPeers records how the attempt has ended.

@@ -12,7 +12,6 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
-	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
 // inferFault is an error in HTTP, or in gRPC if it has a code.
@@ -69,7 +68,7 @@ func (f inferFault) client(t *testing.T, g *rig) func(n int) int {
 // steppedClock moves by a microsecond with each reading, and by what a test adds.
 type steppedClock struct{ atomic.Int64 }
 
-func (c *steppedClock) tune(o *proxy.Options) {
+func (c *steppedClock) tune(o *options) {
 	start := time.Now()
 	o.Now = func() time.Time { return start.Add(time.Duration(c.Add(int64(time.Microsecond)))) }
 	o.Admit.MaxWait = patience
@@ -95,7 +94,7 @@ func TestBrokenPodLeavesAndReturns(t *testing.T) {
 			var broken, never atomic.Bool
 			var clock steppedClock
 			broken.Store(true)
-			g := newRig(t, func(o *proxy.Options) { clock.tune(o); runs(c.engine)(o) }, c.fault.startPod(t, &broken), c.fault.startPod(t, &never))
+			g := newRig(t, func(o *options) { clock.tune(o); runs(c.engine)(o) }, c.fault.startPod(t, &broken), c.fault.startPod(t, &never))
 			send := c.fault.client(t, g)
 			var clients sync.WaitGroup
 			for range c.clients {

@@ -45,14 +45,14 @@ func (x *exchange) reportWait() {
 	assembled := x.stream != nil && x.stream.object != nil // the client gets no output before the end
 	switch a := x.current; {
 	case assembled && x.end == core.EndServed:
-		x.proxy.admission.Ended(&x.req.Request, queued+a.took, a.took, false)
+		x.proxy.local.Queue.Ended(&x.req.Request, queued+a.took, a.took, false)
 	case x.produced && !assembled:
 		waited := time.Duration(x.account.TTFT)
-		x.proxy.admission.Ended(&x.req.Request, waited, max(0, waited-queued), false)
+		x.proxy.local.Queue.Ended(&x.req.Request, waited, max(0, waited-queued), false)
 	case x.cause() != nil:
 		if a != nil {
 			ran = a.took
 		}
-		x.proxy.admission.Ended(&x.req.Request, x.proxy.opts.Now().Sub(x.begun)+x.forwardedWait.age, ran, true)
+		x.proxy.local.Queue.Ended(&x.req.Request, x.proxy.opts.Now().Sub(x.begun)+x.forwardedWait.age, ran, true)
 	}
 }

@@ -116,7 +116,7 @@ func (a *peerAttempt) condition(now time.Time) evict.Destination {
 	if a.peerNeedsCopy() {
 		return a.remoteAttempt.condition(now)
 	}
-	return evict.Destination{Kind: evict.Peer, Health: a.x.proxy.opts.Spill.HealthOf(a.region, a.x.req.Model)}
+	return evict.Destination{Kind: evict.Peer, Health: a.x.proxy.local.Places.Spill.HealthOf(a.region, a.x.req.Model)}
 }
 
 // errNoPortAnywhere is the error of the last peer that could have served the request's API.
@@ -144,5 +144,5 @@ func (a *peerAttempt) lastPeerLacksPort() bool {
 	req := x.req
 	req.Not = append(slices.Clip(req.Not), a.region)
 	rest := x.search.Fork(&req)
-	return !rest.CanSpill(x.proxy.opts.Now()) && !x.proxy.opts.Pool.HasPodInRotation(req.Model)
+	return !rest.CanSpill(x.proxy.opts.Now()) && !x.proxy.local.Pool.HasPodInRotation(req.Model)
 }

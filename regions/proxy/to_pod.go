@@ -59,7 +59,7 @@ func newPodAttempt(x *exchange, at place.Place, body answer.Payload) *attempt {
 		a.ctx = context.WithoutCancel(a.ctx)
 	}
 	if x.isSpilledIn() {
-		x.proxy.spilledIn.Count(a.begun, &x.req.Request, 1)
+		x.proxy.local.Places.Guests.Count(a.begun, &x.req.Request, 1)
 	}
 	if x.duplex() {
 		a.grpc.load = newStreamLoad(&a.attempt)
@@ -234,7 +234,7 @@ func (a *podAttempt) release(outcome core.Outcome) {
 	now := x.proxy.opts.Now()
 	a.place.Done(now, outcome)
 	if x.isSpilledIn() {
-		x.proxy.spilledIn.Count(now, &x.req.Request, -1)
+		x.proxy.local.Places.Guests.Count(now, &x.req.Request, -1)
 	}
 	x.series().inFlight.Dec()
 }

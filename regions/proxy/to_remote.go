@@ -103,7 +103,7 @@ func (a *remoteAttempt) release(outcome core.Outcome) {
 	x.proxy.inFlight.dropIfEmpty(a.seat)
 	x.removeFromFairShare()
 	a.place.Done(x.proxy.opts.Now(), outcome)
-	x.proxy.admission.Free(x.req.Model)
+	x.proxy.local.Queue.Free(x.req.Model)
 	x.series().inFlight.Dec()
 }
 

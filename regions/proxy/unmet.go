@@ -23,8 +23,8 @@ const (
 
 // CountUnmet counts a request in [Proxy.Refused] if its model, which must be known, has no pod here.
 func (p *Proxy) CountUnmet(model core.ModelName) {
-	if !p.opts.Pool.HasPodInRotation(model) {
-		p.admission.CountRefused(model)
+	if !p.local.Pool.HasPodInRotation(model) {
+		p.local.Queue.CountRefused(model)
 	}
 }
 

@@ -47,7 +47,7 @@ func (a *providerAttempt) quoteOwnTokens() {
 		return
 	}
 	req.Prefix = req.Blocks
-	index, holder := a.x.proxy.opts.Prefixes, "provider "+string(a.region)
+	index, holder := &a.x.proxy.local.Prefixes, "provider "+string(a.region)
 	a.metering.own = cachedtokens.Own(cachedtokens.Prompt{Bytes: req.PromptBytes, Blocks: len(req.Blocks), Match: index.Find(a.begun, holder, &req.Request)})
 	index.Add(a.begun, holder, &req.Request)
 }

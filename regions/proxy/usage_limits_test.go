@@ -21,7 +21,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
-	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
 // requireKey makes the rig accept only the given key, and returns its token.
@@ -58,7 +57,7 @@ func TestEachRequestOnAGRPCStreamIsLimited(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			_, addrs := callPods(t, 1)
-			g := newRecordingRig(t, "", func(o *proxy.Options) {
+			g := newRecordingRig(t, "", func(o *options) {
 				if withResume(t)(o); c.buffer > 0 {
 					o.Limits.Buffer = c.buffer
 				}
@@ -141,7 +140,7 @@ func TestBackgroundResponseIsBilledOnce(t *testing.T) {
 func TestAbandonedResponseIsBilledByItsTime(t *testing.T) {
 	var elapsed atomic.Int64
 	began, started := time.Now(), make(chan struct{})
-	g := newRecordingRig(t, engine.VLLM, func(o *proxy.Options) {
+	g := newRecordingRig(t, engine.VLLM, func(o *options) {
 		o.Now = func() time.Time { return began.Add(time.Duration(elapsed.Load())) }
 	}, startPod(t, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
@@ -168,7 +167,7 @@ func TestAbandonedResponseIsBilledByItsTime(t *testing.T) {
 // A stream whose requests are relayed unparsed must still learn when they end.
 func TestUntrackedRequestsTakeTurns(t *testing.T) {
 	_, addrs := callPods(t, 1)
-	g := newRecordingRig(t, "", func(o *proxy.Options) {
+	g := newRecordingRig(t, "", func(o *options) {
 		withResume(t)(o)
 		o.Limits.Buffer = 8
 	}, addrs...)

@@ -29,10 +29,10 @@ type recordingRig struct {
 }
 
 // newRecordingRig starts a gateway and a proxy in front of pods that run the named engine.
-func newRecordingRig(t *testing.T, name string, tune func(*proxy.Options), pods ...string) *recordingRig {
+func newRecordingRig(t *testing.T, name string, tune func(*options), pods ...string) *recordingRig {
 	t.Helper()
 	g := &recordingRig{records: make(chan usage.Record, 16)}
-	g.rig = newRig(t, func(o *proxy.Options) {
+	g.rig = newRig(t, func(o *options) {
 		o.AskUsage, o.Engine = true, func(core.PodID) string { return name }
 		if tune != nil {
 			tune(o)
@@ -322,7 +322,7 @@ func TestUnfinishedRequests(t *testing.T) {
 	// The pod sends three words, and then breaks the stream or waits for the client to leave.
 	started := make(chan struct{}, 1)
 	now := time.Now() // so that no unseen output is estimated
-	stopClock := func(o *proxy.Options) { o.Now = func() time.Time { return now } }
+	stopClock := func(o *options) { o.Now = func() time.Time { return now } }
 	g := newRecordingRig(t, engine.Generic, stopClock, startPod(t, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		if r.Header.Get("Test-Pod") != "silent" {
@@ -395,7 +395,7 @@ func TestUnaryGRPCCallOfTextModel(t *testing.T) {
 		_, _ = io.WriteString(w, "\x00\x00\x00\x00\x1d"+message)
 		w.Header().Set(http.TrailerPrefix+"Grpc-Status", "0")
 	})
-	g := newRecordingRig(t, "", func(o *proxy.Options) { o.Routes = map[core.ModelName]proxy.Route{llama: {Profile: profile}} }, pod)
+	g := newRecordingRig(t, "", func(o *options) { o.Routes = map[core.ModelName]proxy.Route{llama: {Profile: profile}} }, pod)
 	if _, err := g.grpcClient(t).ModelInfer(t.Context(), generation("r", 2)); err != nil {
 		t.Fatal(err)
 	}
@@ -406,7 +406,7 @@ func TestUnaryGRPCCallOfTextModel(t *testing.T) {
 
 func TestUnparsedGRPCRequestIsEstimated(t *testing.T) {
 	_, addrs := callPods(t, 1)
-	g := newRecordingRig(t, "", func(o *proxy.Options) {
+	g := newRecordingRig(t, "", func(o *options) {
 		withResume(t)(o)
 		o.Limits.Buffer = 1 << 10
 	}, addrs...)
@@ -424,7 +424,7 @@ func TestUnparsedGRPCRequestIsEstimated(t *testing.T) {
 }
 
 func TestUnreachablePodDidNotRunTheRequest(t *testing.T) {
-	g := newRecordingRig(t, "", func(o *proxy.Options) { o.Limits.Misses = 0 }, refusingAddr(t))
+	g := newRecordingRig(t, "", func(o *options) { o.Limits.Misses = 0 }, refusingAddr(t))
 	if _, got, _ := g.post("/v1/completions", unaryRequest); !strings.Contains(got, "the request did not run") {
 		t.Errorf("the client got %s", got)
 	}

@@ -23,7 +23,7 @@ import (
 // ensemble describes a TensorRT-LLM model.
 type ensemble struct{ counts, omitsPrompt bool }
 
-func (e ensemble) configure(o *proxy.Options) {
+func (e ensemble) configure(o *options) {
 	p, _ := resume.NewProfile("trtllm")
 	p.Counted, p.OmitsPrompt = e.counts, e.omitsPrompt
 	o.Routes = map[core.ModelName]proxy.Route{llama: {Profile: p}}
@@ -99,7 +99,7 @@ func TestPeerAsksForTheCountsThatItsModelOffers(t *testing.T) {
 					pod = startH2(t, remote.serve)
 				}
 				peer := newRecordingRig(t, "", remote.configure, pod)
-				origin := newRecordingRig(t, "", func(o *proxy.Options) {
+				origin := newRecordingRig(t, "", func(o *options) {
 					ensemble{counts: true, omitsPrompt: true}.configure(o)
 					o.Spill = &fakeSpiller{urls: []string{peer.url}, knows: true}
 				})

@@ -7,39 +7,30 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/internal/core"
-	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
 	"github.com/rhumb-lb/rhumb/internal/status/clients"
 	daemon "github.com/rhumb-lb/rhumb/regions/agent"
 	"github.com/rhumb-lb/rhumb/regions/agent/probe"
 	"github.com/rhumb-lb/rhumb/regions/agent/scale"
-	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
+	"github.com/rhumb-lb/rhumb/regions/placement"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
-	"github.com/rhumb-lb/rhumb/regions/placement/place"
-	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/placement/spill"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
-// agent simulates one agent process. It runs the production pool, admission, spillover and
-// retry budget code on the engine's clock and network.
+// agent simulates one agent process. It runs a production [placement.Region] on the engine's clock and network.
 type agent struct {
 	w          *World
 	region     *region
 	id         core.AgentID
-	pool       *pool.Pool
-	prefixes   prefix.Index
-	queues     *admit.Lines
-	spill      *spill.Spiller
-	budgetedAt time.Duration // when the spillover budgets were last refreshed
-	directedAt time.Duration // when a director last did so
+	local      *placement.Region
+	pool       *pool.Pool     // local.Pool
+	queues     *admit.Lines   // local.Queue, which a simulation must not block in
+	spill      *spill.Spiller // local.Spill
+	budgetedAt time.Duration  // when the spillover budgets were last refreshed
+	directedAt time.Duration  // when a director last did so
 	reports    pool.ReportSchedule
-	places     place.Places
-	guests     place.Guests
-	budgets    retry.Budgets
-	copies     copies
-	futility   retry.Futility
+	copied     map[*exchange]copyHistory // the requests that have had a copy during their present silence
 	probers    map[*pod]*prober
-	admit      admit.Options
 	ended      bool
 	inactive   bool                    // starting or terminating: takes no new requests and publishes no status
 	exchanges  []*exchange             // active requests
@@ -56,7 +47,7 @@ type agent struct {
 func newAgent(r *region, i int) *agent {
 	a := &agent{
 		w: r.w, region: r, id: core.AgentID(fmt.Sprintf("%s/%c", r.spec.Name, 'a'+i)), epoch: 1,
-		probers: map[*pod]*prober{}, freed: map[core.ModelName]bool{}, clients: clients.New(r.w.clock.Time()),
+		probers: map[*pod]*prober{}, copied: map[*exchange]copyHistory{}, freed: map[core.ModelName]bool{}, clients: clients.New(r.w.clock.Time()),
 	}
 	o := pool.DefaultOptions()
 	for _, m := range r.spec.Models {
@@ -66,28 +57,25 @@ func newAgent(r *region, i int) *agent {
 	o.OnFree = a.free
 	o.WantGauges = a.wantGauges
 	o.CacheOverflow = r.cacheOverflow
-	o.Infer, o.Prefixes = r.w.native(), &a.prefixes
+	o.Infer = r.w.native()
 	r.setSelector(&o)
-	a.pool = pool.New(o)
-	a.spill = spill.New(spill.Options{
-		Region: r.spec.Name, Agent: a.id, Prefixes: &a.prefixes, Names: r.w.modelNames,
-		Snapshot: func() core.Snapshot { return a.view }, Trips: func() []core.Trip { return a.w.trips },
-	})
-	a.places = place.Places{Region: r.spec.Name, Pool: a.pool, Guests: &a.guests, Basic: !r.w.native()}
-	a.admit = admit.DefaultOptions()
+	queue := admit.DefaultOptions()
 	if !r.w.native() {
-		a.admit.Bound, a.admit.MaxWait = otherQueueLength, otherQueueWait
+		queue = r.w.rivalQueue()
 	}
-	if r.w.drill.World.Forward && r.w.native() && !r.w.rhumb().Alone {
-		a.places.Spill = overflow{Spiller: a.spill, agent: a}
+	queue.Now = r.w.clock.Time
+	queue.Rand = func(n time.Duration) time.Duration { return time.Duration(r.w.rng.Int64N(int64(n))) }
+	a.local = placement.New(placement.Options{ID: r.spec.Name, Pool: o, Queue: queue, Spill: &spill.Options{
+		Agent: a.id, Names: r.w.modelNames,
+		Snapshot: func() core.Snapshot { return a.view }, Trips: func() []core.Trip { return a.w.trips },
+	}})
+	a.pool, a.queues, a.spill = a.local.Pool, a.local.Queue.Lines(), a.local.Spill
+	switch {
+	case !r.w.native():
+		a.local.Places.Pool = rivalPool{a.pool}
+	case r.w.drill.World.Forward && !r.w.rhumb().Alone:
+		a.local.Places.Spill = overflow{Spiller: a.spill, agent: a}
 	}
-	if _, ok := r.w.policy.(Offloader); ok {
-		// A queued request is normally offered to other regions only if its wait exceeds these thresholds.
-		// Every wait exceeds a negative threshold, so here it is offered at once.
-		a.admit.OverflowAbove, a.admit.OverflowBelow = -1, -1
-	}
-	a.admit.Rand = func(n time.Duration) time.Duration { return time.Duration(r.w.rng.Int64N(int64(n))) }
-	a.queues = admit.NewLines(a.admit)
 	return a
 }
 
@@ -182,9 +170,8 @@ func (a *agent) announceChange() {
 // publish refreshes the spillover budgets and sends the agent's status to the directors.
 func (a *agent) publish() {
 	now := a.w.clock.Time()
-	a.spill.Divide(now)
-	a.spill.Replan(now)
-	if a.places.Spill != nil {
+	a.local.Tick(now, a.view.Region(a.region.spec.Name))
+	if a.local.Places.Spill != nil {
 		a.probeLinks()
 	}
 	if at := a.w.clock.Now(); at-a.directedAt >= director.SpillLifetime { // the agent has replanned locally
@@ -198,20 +185,15 @@ func (a *agent) publish() {
 // status builds the agent's status, including the false slot counts that a fault of kind "lie" makes the
 // region report.
 func (a *agent) status(now time.Time) *core.Status {
-	models := a.pool.Models(now, a.queues.Waiting())
-	a.pool.AddLowQueued(models, a.queues.WaitingLow())
-	a.pool.ShareReserves(now, a.view.Region(a.region.spec.Name))
+	models := a.local.Models(now)
 	a.shareSuspicions(models)
-	if a.places.Spill != nil && !a.w.rhumb().OnlyWhenFull {
-		a.spill.DescribeTraffic(now, models)
-		soonest.ExemptSessions(models, a.region.balance)
+	if a.w.native() && !a.w.rhumb().OnlyWhenFull {
+		a.local.DescribeTraffic(now, models, a.region.balance)
 	}
 	if a.region.spec.Autoscale != nil {
-		a.facts = scale.NewFacts(now, true, models, scale.Traffic{
-			Refused: a.queues.Refused(now), SpilledIn: a.guests.Counts(), SpilledOut: a.spill.Out(), Diverted: a.spill.Diverted(now),
-			FailoverContexts: a.spill.FailoverContexts,
-			Failover:         a.spill.Failover(now), PodSize: a.pool.PodSize, ContextPods: a.pool.ConversationPods, Previous: a.facts,
-		})
+		traffic := a.local.Traffic(now)
+		traffic.Previous = a.facts
+		a.facts = scale.NewFacts(now, true, models, traffic)
 	}
 	if a.region.slotFactor != 1 {
 		for i := range models {
@@ -222,7 +204,7 @@ func (a *agent) status(now time.Time) *core.Status {
 		Agent: a.id, Region: a.region.spec.Name, Epoch: a.epoch, Version: a.version, Protocol: core.ProtocolVersion,
 		Location: a.region.location, Endpoints: []core.Endpoint{a.region.endpoint}, Models: models, Draining: a.region.drained,
 		Geographies: a.region.spec.Geographies,
-		Restricted:  len(a.region.spec.Geographies) > 0 || a.places.Spill == nil, // without spillover, every request is bound here
+		Restricted:  len(a.region.spec.Geographies) > 0 || a.local.Places.Spill == nil, // without spillover, every request is bound here
 	}
 }
 
@@ -253,9 +235,10 @@ func (a *agent) shareLoads() {
 	loads := a.pool.Loads()
 	a.reports.MarkSent(now, len(loads) > 0, 0)
 	a.scheduleReport()
-	a.sharePrefixes(now)
+	hints := a.local.Hints(now)
 	for _, other := range a.region.allAgents() {
 		if other != a && !other.ended {
+			_ = other.local.MergeHints(now, a.peerName(), hints) // they are well-formed
 			other.pool.SetPeers(now, a.peerName(), loads)
 		}
 	}

@@ -20,7 +20,7 @@ func (s *exchange) start(lease *pool.Lease) {
 	s.hold = 0
 	a.loadChanged()
 	if s.req.From != "" {
-		a.guests.Count(s.began, &s.req.Request, 1)
+		a.local.Places.Guests.Count(s.began, &s.req.Request, 1)
 	}
 	if !s.policy.Wary() {
 		s.write()
@@ -136,7 +136,7 @@ func (s *exchange) release(how core.End) {
 		s.agent.region.wakeQueues(s.req.Model)
 	}
 	if s.req.From != "" {
-		s.agent.guests.Count(s.now(), &s.req.Request, -1)
+		s.agent.local.Places.Guests.Count(s.now(), &s.req.Request, -1)
 	}
 }
 

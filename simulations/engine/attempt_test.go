@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/core"
-	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/placement"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
@@ -135,7 +135,8 @@ func playOnProxy(t *testing.T, s failureSequence) (int, clientResult) {
 			ID: core.PodID(fmt.Sprint("pod-", i)), HTTP: addr, Models: []core.PodModel{{Name: "llama", Slots: 8}},
 		})
 	}
-	pods, now := pool.New(pool.DefaultOptions()), time.Now()
+	local := placement.New(placement.DefaultOptions("eu"))
+	pods, now := local.Pool, time.Now()
 	pods.SetPods(now, set)
 	for _, p := range set {
 		pods.SetChecks(now, p.ID, "llama", verdict.Checks{Finding: verdict.Passing})
@@ -145,7 +146,7 @@ func playOnProxy(t *testing.T, s failureSequence) (int, clientResult) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o := proxy.DefaultOptions("eu", pods)
+	o := proxy.DefaultOptions(local)
 	o.Routes = map[core.ModelName]proxy.Route{"llama": {Profile: profile, NoResume: s.noResume}}
 	o.Check = func(_ context.Context, id core.PodID) {
 		if dying.Swap(false) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
+	"github.com/rhumb-lb/rhumb/regions/placement/place/placetest"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
 )
@@ -60,17 +61,17 @@ func (w *World) EngineQueues(region int, m core.ModelName) map[core.PodID]int {
 	return out
 }
 
-// placesFor returns the source of destinations for a request: the agent's own, or the policy's if
-// it is a Balancer.
-func (a *agent) placesFor(s *exchange) *place.Places {
+// useBalancer lets the policy choose the request's destinations, if it is a Balancer.
+func (s *exchange) useBalancer() {
+	a := s.agent
 	if a.w.balancer == nil {
-		return &a.places
+		return
 	}
-	out := &place.Places{Pool: balanced{a.pool, s}, Guests: &a.guests, Basic: true}
+	s.req.Aside = true // it takes no slot of the pool, and follows no rule that looks for a better region
+	s.search.Places = &place.Places{Pool: balanced{rivalPool{a.pool}, s}, Guests: a.local.Places.Guests}
 	if o, ok := a.w.balancer.(Offloader); ok {
-		out.Spill = offloaded{s: s, policy: o}
+		s.search.Places.Spill = offloaded{s: s, policy: o}
 	}
-	return out
 }
 
 // job describes the request to a Balancer. If the request is part of a conversation, its whole prompt is
@@ -85,7 +86,7 @@ func (s *exchange) job() Job {
 
 // balanced implements place.Pool for one request, with the policy's choice of pod.
 type balanced struct {
-	*pool.Pool
+	rivalPool
 	s *exchange
 }
 
@@ -93,7 +94,6 @@ type balanced struct {
 // from their latency.
 func (b balanced) Claim(now time.Time, req core.Query) (*pool.Lease, pool.Refusal) {
 	a := b.s.agent
-	req.Aside = true
 	var pods []Pod
 	for _, id := range a.pool.Eligible(req) {
 		if p := a.region.pod(id); p != nil && !slices.Contains(req.Tried, id) {
@@ -112,7 +112,7 @@ func (b balanced) Claim(now time.Time, req core.Query) (*pool.Lease, pool.Refusa
 
 // offloaded implements place.Spiller for one request, with the policy's choice of region.
 type offloaded struct {
-	place.NoTargets
+	placetest.NoTargets
 	s      *exchange
 	policy Offloader
 }
@@ -124,6 +124,12 @@ func (o offloaded) Spill(time.Time, core.Query, bool) (place.SpillLease, bool) {
 		return nil, false
 	}
 	return freeLease{o.s.agent.w.regions[to]}, true
+}
+
+// Forward implements place.Spiller. The other region does not let the request queue.
+func (o offloaded) Forward(now time.Time, req core.Query) (*place.QueueLease, bool) {
+	lease, ok := o.Spill(now, req, true)
+	return &place.QueueLease{SpillLease: lease}, ok
 }
 
 // freeLease is a spillover lease that counts against no budget.

@@ -15,12 +15,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/watchdog"
 )
 
-// copies is an agent's budget for copies, and the history of each request that has had one during its present silence.
-type copies struct {
-	evict.Budgets
-	past map[*exchange]copyHistory
-}
-
 type copyHistory struct {
 	count  int
 	latest time.Time
@@ -57,7 +51,7 @@ func (a *agent) earnCopies(p *pod) {
 		}
 	}
 	if work > 0 {
-		a.copies.Earn(p.exchanges[0].req.Model, work)
+		a.local.Copies.Earn(p.exchanges[0].req.Model, work)
 	}
 }
 
@@ -75,15 +69,15 @@ func (s *exchange) describe(p *pod, silence time.Duration) evict.Request {
 		Mobility: evict.Unique, Silence: silence, EveryToken: p.model.Withholds == 0,
 		Hold: s.hold - s.now().Sub(s.began),
 	}
-	past := s.agent.copies.past[s]
+	past := s.agent.copied[s]
 	r.Copies, r.SinceCopy = past.count, s.now().Sub(past.latest)
-	r.Credit = s.agent.copies.Credit(s.now(), s.req.Model)
+	r.Credit = s.agent.local.Copies.Credit(s.now(), s.req.Model)
 	if s.lease != nil {
 		r.Usual = s.lease.UsualWait(s.now(), s.work.prompt*bytesPerToken, s.work.streams && r.EveryToken)
 	}
 	switch from, spilled := s.caller.(*spillCaller); {
 	case s.isCopy():
-		r.Role, r.Copies = evict.Second, s.agent.copies.past[s.caller.(copyCaller).origin].count+1
+		r.Role, r.Copies = evict.Second, s.agent.copied[s.caller.(copyCaller).origin].count+1
 	case s.copy != nil:
 		r.Role = evict.First
 	case spilled && !s.started && from.origin.isCopy():
@@ -173,7 +167,7 @@ func (s *exchange) startCopy(why evict.Reason) {
 		return
 	}
 	s.copy = c
-	c.register(0)
+	c.register()
 	if !hasSlot {
 		s.queueCopy(why)
 		return
@@ -193,7 +187,7 @@ func (s *exchange) queueCopy(why evict.Reason) {
 	try := func(now time.Time, line admit.Line) admit.Verdict {
 		switch {
 		case s.copy != c:
-		case s.lease != nil && !evict.KeepsWaiting(s.lease.Condition(now), why, a.copies.Credit(now, s.req.Model)):
+		case s.lease != nil && !evict.KeepsWaiting(s.lease.Condition(now), why, a.local.Copies.Credit(now, s.req.Model)):
 		case c.search.TryCopy(now, line) == admit.Done:
 			s.stakeCopy()
 		case c.mayGetSlot(s):
@@ -201,7 +195,7 @@ func (s *exchange) queueCopy(why evict.Reason) {
 		}
 		return admit.Done
 	}
-	ticket, err := a.queues.Offer(s.now(), c.search.QueuedCopy(a.admit.LongestWait), s.begun, try, func(_ time.Time, err error) {
+	ticket, err := a.queues.Offer(s.now(), c.search.QueuedCopy(a.local.QueueLimits().LongestWait), s.begun, try, func(_ time.Time, err error) {
 		c.ticket = nil
 		a.w.clock.After(0, func() { c.dispatchCopy(err) }) // do not re-enter the queue from its callback
 	})
@@ -210,7 +204,7 @@ func (s *exchange) queueCopy(why evict.Reason) {
 	case ticket == nil:
 		c.dispatch(err)
 	case ticket.Polls():
-		a.w.clock.Every(a.w.clock.Now()+a.admit.Poll, a.admit.Poll, func() bool {
+		a.w.clock.Every(a.w.clock.Now()+a.local.QueueLimits().Poll, a.local.QueueLimits().Poll, func() bool {
 			return !a.ended && a.queues.Poll(s.now(), s.req.Model, core.ForSlot)
 		})
 	}
@@ -229,26 +223,22 @@ func (s *exchange) dispatchCopy(err error) {
 // stakeCopy records that the request's copy has a slot.
 func (s *exchange) stakeCopy() {
 	s.copied, s.copy.begun = true, s.now()
-	s.agent.copies.Begin(s.req.Model)
+	s.agent.local.Copies.Begin(s.req.Model)
 }
 
 func (s *exchange) countCopy(sent time.Time) {
-	all := &s.agent.copies
-	if all.past == nil {
-		all.past = map[*exchange]copyHistory{}
-	}
-	past := all.past[s]
-	all.past[s] = copyHistory{count: past.count + 1, latest: sent, ran: past.ran + s.now().Sub(sent)}
+	past := s.agent.copied[s]
+	s.agent.copied[s] = copyHistory{count: past.count + 1, latest: sent, ran: past.ran + s.now().Sub(sent)}
 }
 
 // detachCopy records that the request's copy has won or ended.
 func (s *exchange) detachCopy(won bool) {
 	if s.copied {
-		s.agent.copies.End(s.now(), s.req.Model, won)
+		s.agent.local.Copies.End(s.now(), s.req.Model, won)
 		s.countCopy(s.copy.begun)
 	}
 	if won {
-		delete(s.agent.copies.past, s)
+		delete(s.agent.copied, s)
 	}
 	s.copy, s.copied = nil, false
 }
@@ -259,10 +249,10 @@ func (s *exchange) dropCopy() {
 		s.detachCopy(false)
 		c.cancel()
 	}
-	if past, had := s.agent.copies.past[s]; had && s.lease != nil {
-		s.agent.copies.Waste(s.req.Model, past.ran)
+	if past, had := s.agent.copied[s]; had && s.lease != nil {
+		s.agent.local.Copies.Waste(s.req.Model, past.ran)
 	}
-	delete(s.agent.copies.past, s)
+	delete(s.agent.copied, s)
 }
 
 // isCopy reports whether the exchange is a copy that has not delivered yet.
@@ -293,11 +283,11 @@ func (c copyCaller) first() {
 func (c copyCaller) ended(how outcome) {
 	s := c.origin
 	if s.copy != nil {
-		past := s.agent.copies.past[s]
+		past := s.agent.copied[s]
 		wasRefused := s.copied && how == busy
 		s.detachCopy(false)
 		if wasRefused { // the proxy's copy would go on waiting
-			s.agent.copies.past[s] = past
+			s.agent.copied[s] = past
 		}
 		return
 	}

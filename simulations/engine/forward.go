@@ -62,7 +62,7 @@ func (s *exchange) askForTurn() guestTurn {
 	}
 	turn := guestTurn{granted: true, age: s.began.Sub(s.begun)}
 	if s.search.BusyWait == 0 || s.search.Expired(s.began) {
-		limit := s.agent.admit.WaitLimit(s.req.Request)
+		limit := s.agent.local.QueueLimits().WaitLimit(s.req.Request)
 		turn.maxWait = cmp.Or(s.search.Queued(s.began, limit).MaxWait, limit)
 	}
 	return turn
@@ -70,7 +70,7 @@ func (s *exchange) askForTurn() guestTurn {
 
 // busyWait returns how long the request may wait here while its pods are working, or zero if it has a timeout.
 func (s *exchange) busyWait() time.Duration {
-	limit := s.agent.admit.BusyWaitLimit(s.req.Request)
+	limit := s.agent.local.QueueLimits().BusyWaitLimit(s.req.Request)
 	if hasRun := s.req.Same != (core.Fingerprint{}); hasRun {
 		return limit
 	}

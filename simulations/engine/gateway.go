@@ -7,6 +7,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
+	"github.com/rhumb-lb/rhumb/regions/placement/place/placetest"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/placement/spill"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -100,16 +101,10 @@ type work struct {
 // bytesPerToken converts tokens to the bytes that gateways count.
 const bytesPerToken = 4
 
-// The queue limits that are assumed for other products' gateways.
-const (
-	otherQueueLength = 1024
-	otherQueueWait   = 30 * time.Second
-)
-
 // overflow adapts spill.Spiller to place.Spiller and reports leases to the observer.
 type overflow struct {
 	*spill.Spiller
-	place.SameCopies
+	placetest.SameCopies
 	agent *agent
 }
 
@@ -152,7 +147,6 @@ func (l *watchedLease) Done(now time.Time, out core.Outcome) {
 
 // enter starts a request at the agent. req.From is set for a spilled request.
 func (a *agent) enter(req core.Query, k work, g caller, turn guestTurn) *exchange {
-	limits := proxy.DefaultLimits()
 	req.PromptBytes, req.Prefix = k.prompt*bytesPerToken, nil
 	req.BodyBytes = req.PromptBytes
 	req.Blocks = k.blocks()
@@ -161,23 +155,22 @@ func (a *agent) enter(req core.Query, k work, g caller, turn guestTurn) *exchang
 	}
 	s := &exchange{agent: a, caller: g, req: req, work: k, turn: turn, begun: a.w.clock.Time()}
 	s.offerProviders()
-	s.search = place.Search{Places: a.placesFor(s), Query: &s.req, Rest: limits.Rest}
+	a.local.Prepare(&s.req, &s.search, &s.policy, proxy.DefaultLimits().Placement())
+	s.useBalancer()
 	if turn.granted {
 		s.req.MaxWait = turn.maxWait
 		s.search.GrantTurn(s.begun, turn.age)
 	}
 	a.pool.CountArrival(req.Model)
-	s.register(limits.Replays)
+	s.register()
 	s.acquire()
 	return s
 }
 
 // register adds the exchange to its agent's.
-func (s *exchange) register(replays int) {
+func (s *exchange) register() {
 	a := s.agent
 	s.slot, a.exchanges = len(a.exchanges), append(a.exchanges, s)
-	s.policy.Search, s.policy.Futility = &s.search, &a.futility
-	s.policy.Tries = retry.Tries{Budgets: &a.budgets, Model: s.req.Model, Replays: replays, Misses: proxy.DefaultLimits().Misses}
 	s.policy.Tries.Begin(s.begun, &s.req.Request)
 	if s.work.killed {
 		s.policy.CarryKill()
@@ -252,7 +245,7 @@ func (s *exchange) close() {
 	last := len(a.exchanges) - 1
 	a.exchanges[s.slot], a.exchanges[last].slot = a.exchanges[last], s.slot
 	a.exchanges[last], a.exchanges = nil, a.exchanges[:last]
-	a.budgets.End(s.req.Model)
+	a.local.Retries.End(s.req.Model)
 }
 
 // send starts an attempt at a destination that has been claimed.

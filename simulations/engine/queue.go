@@ -21,7 +21,7 @@ func (s *exchange) acquire() {
 		return
 	}
 	s.agent.loadChanged()
-	s.wait(core.ForCache, s.search.TryRoom, func(err error) {
+	s.wait(s.entry(core.ForCache), s.search.TryRoom, func(err error) {
 		if to, _ := s.search.Found(); err != nil || !to.None() || s.search.Resorted() {
 			s.dispatch(err)
 			return
@@ -30,15 +30,27 @@ func (s *exchange) acquire() {
 	})
 }
 
-func (s *exchange) awaitSlot() { s.wait(core.ForSlot, s.search.Try, s.dispatch) }
+func (s *exchange) awaitSlot() {
+	entry := s.entry(core.ForSlot)
+	if s.search.SkipsQueue() && s.search.Try(s.now(), admit.Line{}) == admit.Done {
+		s.dispatch(nil)
+		return
+	}
+	s.wait(entry, s.search.Try, s.dispatch)
+}
+
+// entry returns the request as the queue for a resource sees it.
+func (s *exchange) entry(resource core.Resource) admit.Entry {
+	entry := s.search.Queued(s.now(), s.agent.local.QueueLimits().WaitLimit(s.req.Request))
+	entry.Awaits = resource
+	return entry
+}
 
 // wait queues the request for a resource, and calls then with the result.
-func (s *exchange) wait(resource core.Resource, try admit.Try, then func(error)) {
-	now, a := s.now(), s.agent
-	queue, poll := a.queues, a.admit.PollEvery(resource)
-	queued := s.search.Queued(now, a.admit.WaitLimit(s.req.Request))
-	queued.Awaits = resource
-	ticket, err := queue.Offer(now, queued, s.begun.Add(-s.turn.age), try, func(_ time.Time, err error) {
+func (s *exchange) wait(entry admit.Entry, try admit.Try, then func(error)) {
+	now, a, resource := s.now(), s.agent, entry.Awaits
+	queue, poll := a.queues, a.local.QueueLimits().PollEvery(resource)
+	ticket, err := queue.Offer(now, entry, s.begun.Add(-s.turn.age), try, func(_ time.Time, err error) {
 		s.ticket = nil
 		s.after(0, func() { then(err) }) // do not re-enter the queue from its callback
 	})

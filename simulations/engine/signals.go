@@ -71,18 +71,6 @@ func (s *exchange) cacheReport() (prompt, cached int) {
 	return s.work.prompt, s.cached
 }
 
-// sharePrefixes tells the region's other agents which prompt prefixes this agent has sent to which pods, and the changes of
-// its conversations.
-func (a *agent) sharePrefixes(now time.Time) {
-	keys, conversations := a.prefixes.Unshared(), a.pool.ReportConversations(now)
-	for _, other := range a.region.allAgents() {
-		if other != a && !other.ended {
-			other.prefixes.Merge(now, keys)
-			_ = other.pool.MergeConversations(now, conversations) // the report is well-formed
-		}
-	}
-}
-
 // blocks returns the hashes that the gateway would compute for cache-aware balancing, one per block of the
 // prompt. Simulated prompts have no text, so a block is identified by its position and by the name of the
 // prefix in which it ends. Blocks that no other request can share are left out.

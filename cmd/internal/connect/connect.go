@@ -28,8 +28,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
+	"github.com/rhumb-lb/rhumb/regions/placement"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
-	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
@@ -112,7 +112,7 @@ func New(o Options) *Proxy {
 	p.terms = newCache[termsKey, terms](p.spawn)
 	p.directors = p.newClient(p.dialDirector)
 	to := proxy.Options{
-		Pool: pool.New(pool.DefaultOptions()), Limits: limits(), RegionTimeout: o.RegionTimeout,
+		Local: placement.New(placement.DefaultOptions("")), Limits: limits(), RegionTimeout: o.RegionTimeout,
 		Dial: p.dialRegion, SpillTLS: o.TLS, Logger: o.Logger,
 	}
 	to.Limits.Dial = o.RegionTimeout * 5 / 6

@@ -78,6 +78,9 @@ func New(o Options) *Admission {
 	return a
 }
 
+// Lines returns the queues without their lock and clock, for a simulation that has one goroutine and cannot block.
+func (a *Admission) Lines() *Lines { return a.lines }
+
 // forget frees the empty queues of removed models.
 func (a *Admission) forget(ended metricseries.Ended) {
 	a.mu.Lock()

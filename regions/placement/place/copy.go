@@ -27,9 +27,7 @@ func (s *Search) TryCopy(now time.Time, line admit.Line) admit.Verdict {
 		return admit.Pass
 	}
 	req := s.local()
-	if !s.Places.Basic {
-		req.Tried = slices.Concat(req.Tried, s.Places.Pool.SilentPods(req.Model))
-	}
+	req.Tried = slices.Concat(req.Tried, s.Places.Pool.SilentPods(req.Model))
 	s.found.Pod, _ = s.Places.Pool.Claim(now, req)
 	if s.found.None() {
 		return admit.Pass

@@ -33,7 +33,7 @@ type patience Search
 // pods gains nothing from their work.
 func (p *patience) Extend(now time.Time) (due time.Time, recedes bool) {
 	s := (*Search)(p)
-	if s.Places.Basic || s.leaves {
+	if s.leaves {
 		return s.deadline, false
 	}
 	busy := s.Places.Pool.LastBusy(now, s.local())

@@ -26,12 +26,12 @@ type failover struct {
 
 // mayLeave reports whether the request may go to another region because of failures here.
 func (s *Search) mayLeave() bool {
-	return s.mayUsePeers() && !s.Places.Basic && !s.Query.Aside
+	return s.mayUsePeers() && !s.Query.Aside
 }
 
 // podsWork reports whether a local pod evidently serves the request's model.
 func (s *Search) podsWork(now time.Time) bool {
-	return s.Places.Basic || s.Places.Pool.RespondedRecently(now, s.Query.Model)
+	return s.Places.Pool.RespondedRecently(now, s.Query.Model)
 }
 
 // podsFail reports whether none does, and the pool sends the model's requests elsewhere.

@@ -37,7 +37,7 @@ type forwarding struct {
 // spillOrForward tries to lease another region for a request that the pool has refused.
 func (s *Search) spillOrForward(now time.Time, refusal pool.Refusal) bool {
 	hasPods := refusal == pool.Full || refusal == pool.AllTried
-	if hasPods || s.Places.Basic {
+	if hasPods {
 		return s.spill(now, refusal != pool.Full, reasonOf(refusal))
 	}
 	lease, ok := s.Places.Spill.Forward(now, *s.Query)

@@ -13,6 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
+	"github.com/rhumb-lb/rhumb/regions/placement/place/placetest"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
@@ -44,7 +45,7 @@ func podsOf(slots int, ids ...core.PodID) *pool.Pool {
 
 // elsewhere is a fake Spiller.
 type elsewhere struct {
-	place.NoTargets
+	placetest.NoTargets
 	room  []core.RegionID
 	knows []core.ModelName
 	must  []bool // argument of each call

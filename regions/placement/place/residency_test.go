@@ -7,11 +7,12 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
+	"github.com/rhumb-lb/rhumb/regions/placement/place/placetest"
 )
 
 // unlabelled is a Spiller whose one region takes only unrestricted requests, once it is open.
 type unlabelled struct {
-	place.NoTargets
+	placetest.NoTargets
 	open bool
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
+	"github.com/rhumb-lb/rhumb/regions/placement/place/placetest"
 )
 
 // room is a last resort with that many free slots.
@@ -22,7 +23,7 @@ func (r *room) Claim(time.Time) bool {
 
 // overBudget is a Spiller whose regions have no budget left.
 type overBudget struct {
-	place.NoTargets
+	placetest.NoTargets
 	ids []string
 }
 

@@ -21,7 +21,7 @@ func (s *Search) Announce(now time.Time) bool {
 }
 
 func (s *Search) announce(now time.Time) bool {
-	if s.Places.Basic || s.Futile() {
+	if s.Futile() {
 		return false
 	}
 	req := s.local()

@@ -24,9 +24,6 @@ type Places struct {
 	Guests *Guests
 	// Emptying, while true, makes requests prefer other regions. It may be nil.
 	Emptying *atomic.Bool
-	// Basic turns off the rules that judge pods by their health, load and caches, so that a request leaves only for lack
-	// of a slot. The simulator sets it for other products' gateways.
-	Basic bool
 }
 
 // hasTarget reports whether a request has another region to go to, even a full one.
@@ -108,8 +105,15 @@ func (s *Search) takesAnyPod() bool {
 }
 
 // Futile reports whether no pod of this region could serve the request however long it
-// waited. Such a request is tried without queueing behind others.
+// waited.
 func (s *Search) Futile() bool { return s.check() != pool.Claimed || s.isElsewhere() }
+
+// SkipsQueue reports whether the request is tried at once, although others wait. If it finds no destination, it queues too.
+func (s *Search) SkipsQueue() bool {
+	state := s.Query.State
+	isLaterStep := state.Kind == core.StateSequence && !state.Creates // queued starts may be waiting for this sequence to end
+	return isLaterStep || s.Futile()
+}
 
 // Inlined, its copies of the request would add a kilobyte to the deepest stack of a request.
 //
@@ -121,7 +125,7 @@ func (s *Search) check() pool.Refusal {
 // allServe reports whether every pod serves the request's API. If not, a request further back in
 // the queue may find a pod even though this request found none.
 func (s *Search) allServe() bool {
-	return s.Places.Basic || s.Places.Pool.AllServe(s.Query.Model, s.Query.Frontend)
+	return s.Places.Pool.AllServe(s.Query.Model, s.Query.Frontend)
 }
 
 // CanSpill reports whether another region may yet take the request.

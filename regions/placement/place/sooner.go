@@ -38,7 +38,7 @@ func (s *Search) leaveOnArrival(now time.Time) bool {
 
 // leaveQueueIfSooner compares the regions for a request that waits for the full local pods. It reports whether it has leased another.
 func (s *Search) leaveQueueIfSooner(now time.Time, line admit.Line) bool {
-	if s.Places.Basic || !s.maySpillNow(now) {
+	if !s.maySpillNow(now) {
 		return false
 	}
 	interval := s.Places.Pool.SlotInterval(s.Query.Model)
@@ -63,7 +63,7 @@ func (s *Search) leaveIfSooner(now time.Time, wait time.Duration, mayQueue bool)
 //
 //go:noinline
 func (s *Search) compare(now time.Time, wait time.Duration, mayQueue bool) soonest.Choice {
-	if s.Places.Spill == nil || s.Places.Basic {
+	if s.Places.Spill == nil {
 		return soonest.Choice{}
 	}
 	var targets []soonest.Region

@@ -8,9 +8,6 @@ import (
 // SpareLastPods keeps the request from every region's last pod. It reports whether that leaves it a destination, and
 // changes nothing if not.
 func (s *Search) SpareLastPods(now time.Time) bool {
-	if s.Places.Basic {
-		return false
-	}
 	req := *s.Query
 	if peers := s.Places.Spill; peers != nil {
 		req.Not = slices.Concat(req.Not, peers.WithoutSparePod(&req))

@@ -8,6 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
+	"github.com/rhumb-lb/rhumb/regions/placement/place/placetest"
 	"github.com/rhumb-lb/rhumb/regions/placement/spill"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
@@ -15,7 +16,7 @@ import (
 // plannedPeers is the real Spiller.
 type plannedPeers struct {
 	*spill.Spiller
-	place.SameCopies
+	placetest.SameCopies
 }
 
 // pacedPods frees slots at a given interval.

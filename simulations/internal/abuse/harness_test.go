@@ -31,7 +31,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/transport/heads"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
-	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/placement"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
@@ -101,13 +101,14 @@ func attack(t *testing.T, tune func(*limits)) *victim {
 		return v
 	}
 	v.registry = prometheus.NewRegistry()
-	kept := pool.DefaultOptions()
-	kept.Registry = v.registry
-	pods := pool.New(kept)
+	kept := placement.DefaultOptions("here")
+	kept.Pool.Registry, kept.Queue.Registry = v.registry, v.registry
+	local := placement.New(kept)
+	pods := local.Pool
 	now := time.Now()
 	pods.SetPods(now, []core.Pod{{ID: "a", HTTP: netip.MustParseAddrPort(v.pod.addr), Models: []core.PodModel{{Name: "llama", Slots: 4000}}}})
 	pods.SetChecks(now, "a", "llama", verdict.Checks{Finding: verdict.Passing})
-	o := proxy.DefaultOptions("here", pods)
+	o := proxy.DefaultOptions(local)
 	o.Limits.BodyStall, o.Limits.ClientStall, o.Limits.Body = l.bodyStall, l.clientStall, l.body
 	o.Observe, o.Registry = v.observe, v.registry
 	forward := proxy.New(o)
