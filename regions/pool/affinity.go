@@ -15,23 +15,23 @@ import (
 // requests left their pod whenever it was full, their prompts would be read again on other pods, which would evict other
 // prompts and fill more pods.
 
-// describeCacheLocked fills in the fields of c, the description of b as a candidate, that say how much of req's prompt b has
+// describeCache fills in the fields of c, the description of b as a candidate, that say how much of req's prompt b has
 // cached and what that is worth.
-func (p *Pool) describeCacheLocked(now time.Time, b *backend, req *core.Query, c *balance.Candidate) {
+func (pi *promptIndex) describeCache(now time.Time, b *backend, req *core.Query, c *balance.Candidate) {
 	if len(req.Prefix) == 0 {
 		return
 	}
-	b.cache.match = p.matchLocked(now, b, &req.Request)
+	b.cache.match = pi.match(now, b, &req.Request)
 	c.Cached = b.cache.retention.Expect(now, b.cache.match)
 	c.Continues = b.cache.match.Continues
 	c.ServiceBytes = b.model.latency.serviceBytes()
 	c.Parallel = b.parallel()
 }
 
-// describeSharingLocked fills in, for each candidate, how much of req's prompt other conversations share, and how much other
+// describeSharing fills in, for each candidate, how much of req's prompt other conversations share, and how much other
 // text has recently been used in the candidate's cache. It returns the longest leading part of the prompt that any candidate
 // has been sent before.
-func (p *Pool) describeSharingLocked(now time.Time, choice *podChoice, req *core.Query) (longest prefix.Match) {
+func (pi *promptIndex) describeSharing(now time.Time, choice *podChoice, req *core.Query) (longest prefix.Match) {
 	if len(req.Prefix) == 0 {
 		return longest
 	}
@@ -40,7 +40,7 @@ func (p *Pool) describeSharingLocked(now time.Time, choice *podChoice, req *core
 			longest = b.cache.match
 		}
 	}
-	sharedBytes, sharedUses := p.sharedTexts.Find(now, &req.Request, longest.Whole.Bytes)
+	sharedBytes, sharedUses := pi.sharedTexts.Find(now, &req.Request, longest.Whole.Bytes)
 	for i, b := range choice.backends {
 		var own prefix.Match
 		if b.cache.match.Whole.Bytes == longest.Whole.Bytes {
@@ -72,12 +72,12 @@ func (p *Pool) addWarmPodsLocked(now time.Time, choice *podChoice, req *core.Que
 			continue
 		}
 		c, _ := b.candidate(now, b.size.Slots)
-		p.describeCacheLocked(now, b, req, &c)
+		p.prompts.describeCache(now, b, req, &c)
 		service := b.model.latency.serviceTime()
 		switch {
 		case c.Cached <= longest:
 			continue
-		case !req.Overtakes && p.mayQueueLocked(now, b, req, c.ModelInFlight):
+		case !req.Overtakes && b.mayQueue(now, req, c.ModelInFlight, &p.options):
 		case req.HeldSince.IsZero(), held >= service:
 			continue
 		default:
@@ -128,30 +128,30 @@ func (p *Pool) CachedPrefix(now time.Time, req core.Query) prefix.Outlook {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var out prefix.Outlook
-	m := p.models[req.Model]
+	m := p.models.byName[req.Model]
 	if m == nil || !slices.ContainsFunc(m.backends, (*backend).mayCache) {
 		return out
 	}
 	out.Evicted = m.caches.retention.Evicted(now)
 	out.BytesPerSecond = m.latency.readingRate()
-	p.readHintsLocked(now, m, &req)
+	p.prompts.readHints(now, m, &req, &p.pods)
 	var among []*backend
 	if m.maySample(&req) {
-		among = p.hintedLocked(m, &req)
+		among = p.pods.hinted(m, &req, &p.prompts)
 	} else {
-		among = p.allowedLocked(m, req.Pods)
+		among = p.pods.allowed(m, req.Pods)
 	}
 	for _, b := range among {
 		if b.open() == 0 || !b.fits(&req) {
 			continue
 		}
-		match := p.matchLocked(now, b, &req.Request)
+		match := p.prompts.match(now, b, &req.Request)
 		out.Cached = max(out.Cached, b.cache.retention.Expect(now, match))
 		if match.Whole.Bytes > out.Longest.Whole.Bytes {
 			out.Longest = match
 		}
 	}
-	if sharedBytes, uses := p.sharedTexts.Find(now, &req.Request, out.Longest.Whole.Bytes); sharedBytes == out.Longest.Whole.Bytes {
+	if sharedBytes, uses := p.prompts.sharedTexts.Find(now, &req.Request, out.Longest.Whole.Bytes); sharedBytes == out.Longest.Whole.Bytes {
 		out.SharedUses = uses
 	}
 	return out
@@ -163,7 +163,7 @@ func (p *Pool) CachedPrefix(now time.Time, req core.Query) prefix.Outlook {
 func (p *Pool) Backlog(now time.Time, name core.ModelName, cached int) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	m := p.models[name]
+	m := p.models.byName[name]
 	if m == nil || m.latency.prefillRate() == 0 {
 		return 0
 	}

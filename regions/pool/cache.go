@@ -116,19 +116,6 @@ func (b *backend) sharesCacheWith(other *backend) bool {
 	return other == b || other.discovery.listed && b.facts.Engine != "" && other.facts.Engine == b.facts.Engine
 }
 
-// matchLocked returns the leading part of req's prompt that b's pod has been sent since its cache was last emptied. The
-// match is empty if the pod's cache is off.
-func (p *Pool) matchLocked(now time.Time, b *backend, req *core.Request) prefix.Match {
-	if !b.mayCache() {
-		return prefix.Match{}
-	}
-	maxAge := now.Sub(b.cache.emptied)
-	if len(b.model.backends) <= scanLimit {
-		return prefix.Within(maxAge, p.options.Prefixes.Find(now, string(b.pod.id), req))
-	}
-	return prefix.Within(maxAge, p.options.Prefixes.FindHinted(now, string(b.pod.id), req, &p.scratch.hints))
-}
-
 // recordPrompt records that req's prompt is being sent to the lease's pod, which is expected to have cached that many bytes
 // of it.
 func (l *Lease) recordPrompt(now time.Time, req *core.Query, cached int) {
@@ -139,7 +126,7 @@ func (l *Lease) recordPrompt(now time.Time, req *core.Query, cached int) {
 	l.prompt.unseen = max(1, req.PromptBytes-cached)
 	var seen int
 	if req.Prefix == nil {
-		seen, l.prompt.unseen = l.backend.unseenBytes(&req.Request, &l.pool.seen)
+		seen, l.prompt.unseen = l.backend.unseenBytes(&req.Request, &l.pool.prompts.seen)
 	}
 	l.quoteCachedTokens(now, &req.Request, seen)
 }
@@ -158,8 +145,8 @@ func (l *Lease) endPrompt(now time.Time, out *core.Outcome) {
 // indexPrompt records the hashes of req's prompt, so that later requests can find it in the cache of the lease's pod.
 func (l *Lease) indexPrompt(now time.Time, req *core.Query) {
 	b := l.backend
-	l.pool.options.Prefixes.Add(now, string(b.pod.id), &req.Request)
-	l.pool.recordHintsLocked(now, b, req)
+	l.pool.prompts.index.Add(now, string(b.pod.id), &req.Request)
+	l.pool.prompts.recordHints(now, b, req)
 	l.startTurn(now, req)
 	l.prompt.forecast = &prefix.Forecast{Match: b.cache.match, PromptBytes: req.PromptBytes, By: l.by}
 	b.cache.lastSent = now

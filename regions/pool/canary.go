@@ -92,7 +92,7 @@ func (p *Pool) Canaries(now time.Time) []Canary {
 	defer p.mu.Unlock()
 	p.tickLocked(now)
 	var out []Canary
-	for _, m := range p.sortedModelsLocked() {
+	for _, m := range p.models.inOrder() {
 		for _, b := range m.backends {
 			st := &b.stall
 			suspected := st.isSilent() || b.mayShareStall(now)
@@ -147,7 +147,7 @@ func (p *Pool) CanaryDone(now time.Time, c Canary, sight core.Sight) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	b := c.backend
-	p.wakeLocked(b)
+	p.models.wakeBackend(b)
 	b.watchProgress(now, 0)
 	if sight == core.SawTimeout && (b.stall.lastOutput.After(c.began) || b.explainsSilence(now)) {
 		sight = 0 // the pod is busy
@@ -155,13 +155,13 @@ func (p *Pool) CanaryDone(now time.Time, c Canary, sight core.Sight) {
 	if sight == core.SawReady {
 		b.recordOvertaking(c.held, c.ended)
 	}
-	p.applyPodCanaryLocked(now, b, sight)
+	b.applyCanary(now, sight, &p.events)
 	if sight == core.SawTimeout {
-		p.checkHungLocked(now, b, c)
+		b.checkHung(now, c, &p.events)
 	}
 	switch {
 	case c.forModel:
-		p.applyModelCanaryLocked(now, b.model, sight)
+		b.model.applyCanary(now, sight, &p.events)
 	case sight == 0 && !b.stall.stalled:
 		b.stall.canary.finish(now, suspectSilence) // wait as long as if the canary had ended the silence
 	default:
@@ -169,8 +169,8 @@ func (p *Pool) CanaryDone(now time.Time, c Canary, sight core.Sight) {
 	}
 }
 
-// applyPodCanaryLocked decides from a canary's result whether a pod has stalled.
-func (p *Pool) applyPodCanaryLocked(now time.Time, b *backend, sight core.Sight) {
+// applyCanary decides from a canary's result whether a pod has stalled.
+func (b *backend) applyCanary(now time.Time, sight core.Sight, ev *events) {
 	if sight == core.SawTimeout {
 		b.stall.canary.timedOut = now
 	}
@@ -180,7 +180,7 @@ func (p *Pool) applyPodCanaryLocked(now time.Time, b *backend, sight core.Sight)
 		b.recordStart(now)
 	case !b.responsive():
 	case sight == core.SawTimeout, b.requests.inFlight > 0 && b.isOverdue() && !b.explainsSilence(now):
-		p.markStalledLocked(now, b)
+		b.markStalled(now, ev)
 	case sight != 0 && now.Sub(b.stall.canary.timedOut) < evidenceFor:
 		// An error does not show that the pod has recovered from a recent timeout. If only errors follow, though, the model
 		// may just reject canaries, so this case lasts only for evidenceFor.
@@ -191,8 +191,8 @@ func (p *Pool) applyPodCanaryLocked(now time.Time, b *backend, sight core.Sight)
 	b.watchProgress(now, 0)
 }
 
-// applyModelCanaryLocked adds sight, the result of a canary, to the evidence about m.
-func (p *Pool) applyModelCanaryLocked(now time.Time, m *model, sight core.Sight) {
+// applyCanary adds sight, the result of a canary, to the evidence about m.
+func (m *model) applyCanary(now time.Time, sight core.Sight, ev *events) {
 	h := &m.health
 	failed := h.canaries.finish(now, sight, h.breaker.open)
 	if failed {
@@ -201,5 +201,5 @@ func (p *Pool) applyModelCanaryLocked(now time.Time, m *model, sight core.Sight)
 		h.evidence.Add(now, sender.Agent, Served)
 	}
 	h.breaker.recordCanary(!failed && sight != core.SawTimeout)
-	p.evaluateHealthLocked(now, m)
+	m.evaluateHealth(now, ev)
 }

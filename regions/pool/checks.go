@@ -49,16 +49,16 @@ func (p *Pool) SetChecks(now time.Time, id core.PodID, name core.ModelName, c ve
 	defer p.notifyFree(name) // after the unlock
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	b := p.backendLocked(id, name)
+	b := p.pods.backend(id, name)
 	if b == nil {
 		return false
 	}
-	p.wakeLocked(b)
+	p.models.wakeBackend(b)
 	before := b.healthState(false)
 	restarted = b.applyChecks(now, c, &p.options)
-	if p.readmitExcessLocked(now, b.model) || b.healthState(false) != before {
+	if b.model.readmitExcess(now, &p.options) || b.healthState(false) != before {
 		b.model.noteReady()
-		p.notify()
+		p.events.statusChanged()
 	}
 	return restarted
 }
@@ -200,7 +200,7 @@ func (b *backend) trusted() bool {
 // gets requests only when no other pod has a free slot.
 func (p *Pool) SetSuspect(id core.PodID, name core.ModelName, suspect bool) {
 	p.mu.Lock()
-	if b := p.backendLocked(id, name); b != nil {
+	if b := p.pods.backend(id, name); b != nil {
 		b.checks.suspect = suspect
 	}
 	p.mu.Unlock()

@@ -1,13 +1,10 @@
 package pool
 
 import (
-	"cmp"
-	"iter"
 	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/core"
-	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 )
 
@@ -107,31 +104,6 @@ const (
 	sampleSize, maxSamples = 8, 8
 )
 
-// eachAllowedLocked yields the model's backends on the given pods, or on all if pods is nil.
-func (p *Pool) eachAllowedLocked(m *model, pods []core.PodID) iter.Seq[*backend] {
-	return func(yield func(*backend) bool) {
-		if pods == nil {
-			slices.Values(m.backends)(yield)
-		}
-		for _, id := range pods {
-			if b := p.backendLocked(id, m.name); b != nil && !yield(b) {
-				return
-			}
-		}
-	}
-}
-
-// allowedLocked returns the model's backends on the given pods, or on all pods if pods is nil, sorted by pod ID. The result
-// is valid only until p.scratch.shortlist is filled again.
-func (p *Pool) allowedLocked(m *model, pods []core.PodID) []*backend {
-	if pods == nil {
-		return m.backends
-	}
-	p.scratch.shortlist = slices.AppendSeq(p.scratch.shortlist[:0], p.eachAllowedLocked(m, pods))
-	slices.SortFunc(p.scratch.shortlist, func(a, b *backend) int { return cmp.Compare(a.pod.id, b.pod.id) })
-	return slices.Compact(p.scratch.shortlist)
-}
-
 // maySample reports whether req has enough pods to choose from that a random sample of them should be tried first.
 // Selectors that hash or go round-robin need all pods, and never get a sample.
 func (m *model) maySample(req *core.Query) bool {
@@ -146,65 +118,32 @@ func (m *model) maySample(req *core.Query) bool {
 	}
 }
 
-// hintedLocked returns the backends that may have req's prompt cached according to p.scratch.hints, which readHintsLocked
-// must have filled, and that req is allowed to use. The result is valid only until p.scratch.shortlist is filled again.
-func (p *Pool) hintedLocked(m *model, req *core.Query) []*backend {
-	p.scratch.shortlist = p.scratch.shortlist[:0]
-	for _, holder := range p.scratch.hints.Holders {
-		if b := p.holders[holder].backend(m.name); b.allowed(req) {
-			p.scratch.shortlist = append(p.scratch.shortlist, b)
-		}
-	}
-	return p.scratch.shortlist
-}
-
 // allowed reports whether b is not nil and req may use b's pod according to req.Pods.
 func (b *backend) allowed(req *core.Query) bool {
 	return b != nil && (req.Pods == nil || slices.Contains(req.Pods, b.pod.id))
 }
 
 // sampleLocked returns a random sample of the backends that req is allowed to use. It adds the backends that may have req's
-// prompt cached, and one that has a connection which req could reuse. The result is valid only until p.scratch.shortlist is
+// prompt cached, and one that has a connection which req could reuse. The result is valid only until p.pods.shortlist is
 // filled again.
 func (p *Pool) sampleLocked(now time.Time, m *model, req *core.Query) []*backend {
-	p.scratch.shortlist = p.hintedLocked(m, req)
+	p.pods.shortlist = p.pods.hinted(m, req, &p.prompts)
 	add := func(b *backend) {
-		if b != nil && !slices.Contains(p.scratch.shortlist, b) {
-			p.scratch.shortlist = append(p.scratch.shortlist, b)
+		if b != nil && !slices.Contains(p.pods.shortlist, b) {
+			p.pods.shortlist = append(p.pods.shortlist, b)
 		}
 	}
-	if b := m.connected.latest(now, p.options.ReuseWithin); p.prefersConnected(m, req) && b.allowed(req) {
+	if b := m.connected.latest(now, p.options.ReuseWithin); m.prefersConnected(req, &p.options) && b.allowed(req) {
 		add(b)
 	}
 	for range sampleSize {
 		if req.Pods == nil {
 			add(m.backends[p.rng.IntN(len(m.backends))])
 		} else {
-			add(p.backendLocked(req.Pods[p.rng.IntN(len(req.Pods))], m.name))
+			add(p.pods.backend(req.Pods[p.rng.IntN(len(req.Pods))], m.name))
 		}
 	}
-	return p.scratch.shortlist
-}
-
-// readHintsLocked fills p.scratch.hints with the pods that may have req's prompt cached, so that a large pool need not
-// examine every pod to find them. Only a pool with more than scanLimit pods uses hints.
-func (p *Pool) readHintsLocked(now time.Time, m *model, req *core.Query) {
-	if len(m.backends) <= scanLimit || len(req.Prefix) == 0 {
-		p.scratch.hints.Holders = p.scratch.hints.Holders[:0]
-		return
-	}
-	p.options.Prefixes.Hints(now, &req.Request, p.isHolderLocked, &p.scratch.hints)
-}
-
-func (p *Pool) isHolderLocked(h prefix.Holder) bool { return p.holders[h] != nil }
-
-// recordHintsLocked records that req's prompt went to b's pod in the hints, by which a pool too large to scan finds the pods
-// that have a prompt cached. Recording begins at half of scanLimit pods, well before the hints are needed, so that
-// conversations keep their pods when the pool grows past that limit.
-func (p *Pool) recordHintsLocked(now time.Time, b *backend, req *core.Query) {
-	if len(b.model.backends) > scanLimit/2 {
-		p.options.Prefixes.AddHints(now, b.pod.holder, &req.Request)
-	}
+	return p.pods.shortlist
 }
 
 // A request that cannot be retried may reuse a connection only if the connection was in use a moment ago. If equally loaded
@@ -266,8 +205,8 @@ func (c *connected) take(now time.Time, b *backend, maxIdle time.Duration) bool 
 }
 
 // prefersConnected reports whether req should go to a pod with a recent connection when several pods are equally loaded.
-func (p *Pool) prefersConnected(m *model, req *core.Query) bool {
-	if p.options.ReuseWithin <= 0 || req.Replayable || req.Frontend != core.HTTP || len(req.Prefix) > 0 {
+func (m *model) prefersConnected(req *core.Query, o *Options) bool {
+	if o.ReuseWithin <= 0 || req.Replayable || req.Frontend != core.HTTP || len(req.Prefix) > 0 {
 		return false
 	}
 	switch m.selector.(type) {
@@ -278,12 +217,12 @@ func (p *Pool) prefersConnected(m *model, req *core.Query) bool {
 	}
 }
 
-// preferConnectedLocked returns the index of the candidate to use, given that the selector has picked the index chosen. If
+// preferConnected returns the index of the candidate to use, given that the selector has picked the index chosen. If
 // that pod has no recent connection and an equally loaded pod has one, it returns the other pod's index. Otherwise it
 // returns chosen.
-func (p *Pool) preferConnectedLocked(now time.Time, choice *podChoice, m *model, chosen int) int {
+func (choice *podChoice) preferConnected(now time.Time, m *model, chosen int, o *Options) int {
 	c := &m.connected
-	maxIdle := p.options.ReuseWithin
+	maxIdle := o.ReuseWithin
 	if c.take(now, choice.backends[chosen], maxIdle) {
 		return chosen
 	}

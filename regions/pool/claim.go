@@ -40,7 +40,7 @@ func (r Refusal) String() string {
 func (p *Pool) CountArrival(name core.ModelName) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	m := p.models[name]
+	m := p.models.byName[name]
 	if m != nil {
 		m.traffic.arrivals++
 	}
@@ -54,14 +54,14 @@ func (p *Pool) CountArrival(name core.ModelName) bool {
 // prompt cached. For requests of low priority, see [Pool.SetLowShare].
 func (p *Pool) Claim(now time.Time, req core.Query) (*Lease, Refusal) {
 	lease, refusal := p.claim(now, &req)
-	p.metrics.claim(req.Model, refusal)
+	p.events.metrics.claim(req.Model, refusal)
 	return lease, refusal
 }
 
 func (p *Pool) claim(now time.Time, req *core.Query) (*Lease, Refusal) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	m := p.models[req.Model]
+	m := p.models.byName[req.Model]
 	if m == nil {
 		return nil, UnknownModel
 	}
@@ -71,8 +71,8 @@ func (p *Pool) claim(now time.Time, req *core.Query) (*Lease, Refusal) {
 	choice := &p.scratch.choice
 	refusal := p.findCandidatesLocked(now, choice, m, req)
 	if len(choice.backends) == 0 {
-		p.holdLocked(now, choice, m, req)
-		p.awaitContextLocked(now, choice, m, req)
+		choice.hold(now, m, req, &p.options)
+		choice.awaitContext(now, m, req, &p.options)
 		return nil, refusal
 	}
 	p.claims++
@@ -85,7 +85,7 @@ func (p *Pool) claim(now time.Time, req *core.Query) (*Lease, Refusal) {
 	p.keepToRoomLocked(now, choice, m, req)
 	choice.preferLargeContexts(m, req)
 	choice.preferRoomyCaches(m, req)
-	longest := p.describeSharingLocked(now, choice, req)
+	longest := p.prompts.describeSharing(now, choice, req)
 	i := choice.trialPod(now, req)
 	if i < 0 {
 		i = m.selector.Select(now, *req, choice.candidates)
@@ -93,10 +93,10 @@ func (p *Pool) claim(now time.Time, req *core.Query) (*Lease, Refusal) {
 	if slices.Contains(choice.awaited, choice.backends[i]) {
 		return nil, HeldForCache
 	}
-	p.sharedTexts.Add(now, &req.Request, longest)
-	reuses := p.prefersConnected(m, req)
+	p.prompts.sharedTexts.Add(now, &req.Request, longest)
+	reuses := m.prefersConnected(req, &p.options)
 	if reuses {
-		i = p.preferConnectedLocked(now, choice, m, i)
+		i = choice.preferConnected(now, m, i, &p.options)
 	}
 	l := p.occupyChosenLocked(now, choice.backends[i], req, &choice.candidates[i])
 	if req.Owed {
@@ -111,14 +111,14 @@ func (p *Pool) claim(now time.Time, req *core.Query) (*Lease, Refusal) {
 func (p *Pool) ClaimSilent(now time.Time, req core.Query) *Lease {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	m := p.models[req.Model]
+	m := p.models.byName[req.Model]
 	if m == nil {
 		return nil
 	}
 	var best *backend
-	for b := range p.eachAllowedLocked(m, req.Pods) {
+	for b := range p.pods.eachAllowed(m, req.Pods) {
 		usable := b.mayBeBusy() && b.fits(&req) && !slices.Contains(req.Tried, b.pod.id) && b.load(now) < b.size.Admits
-		usable = usable && !p.isReservedLocked(now, b, &req) && p.hasContextForLocked(now, b, &req)
+		usable = usable && !p.reserves.isReserved(now, b, &req, &p.options) && b.hasContextFor(now, &req, &p.options)
 		if usable && (best == nil || b.load(now) < best.load(now)) {
 			best = b
 		}
@@ -147,7 +147,7 @@ func (p *Pool) occupyChosenLocked(now time.Time, b *backend, req *core.Query, c 
 // that applies if there is no candidate. In a large pool it first tries random samples, and examines all pods only if the
 // samples contain no pod that has a free slot and is free of suspicion.
 func (p *Pool) findCandidatesLocked(now time.Time, choice *podChoice, m *model, req *core.Query) Refusal {
-	p.readHintsLocked(now, m, req)
+	p.prompts.readHints(now, m, req, &p.pods)
 	if m.loading.onDemand && !req.Aside {
 		return p.examineLoadedLocked(now, choice, m, req)
 	}
@@ -156,7 +156,7 @@ func (p *Pool) findCandidatesLocked(now time.Time, choice *podChoice, m *model, 
 			return Claimed
 		}
 	}
-	refusal, _ := p.examineLocked(now, choice, req, p.allowedLocked(m, req.Pods))
+	refusal, _ := p.examineLocked(now, choice, req, p.pods.allowed(m, req.Pods))
 	return refusal
 }
 
@@ -182,10 +182,10 @@ func (p *Pool) examineLocked(now time.Time, choice *podChoice, req *core.Query, 
 		if req.Owed && !room {
 			room = b.mayTakeOverSlot(now, c.ModelInFlight, open)
 		}
-		room = room && !p.isReservedLocked(now, b, req) && p.hasContextForLocked(now, b, req)
+		room = room && !p.reserves.isReserved(now, b, req, &p.options) && b.hasContextFor(now, req, &p.options)
 		room = room || b.holdsSlotFor(req)
 		if fenced := b.fenced() && !Pinned(*req) || b.refuses(now, b.model.traffic.senders.Latest()); (!room || fenced) && !req.Aside {
-			p.wantLocked(now, b)
+			p.models.want(now, b)
 			refusal = Full
 			if !fenced && !b.pace.isPassedOver {
 				choice.full = append(choice.full, b)
@@ -205,10 +205,10 @@ func (p *Pool) examineLocked(now time.Time, choice *podChoice, req *core.Query, 
 			choice.full = append(choice.full, choice.backends...)
 			choice.truncate(0)
 		}
-		p.describeCacheLocked(now, b, req, &c)
+		p.prompts.describeCache(now, b, req, &c)
 		choice.add(b, &c)
 	}
-	p.addSlowPodsLocked(now, choice, req)
+	choice.addSlowPods(now, req, &p.prompts)
 	if !trusted {
 		choice.dropStandbys(now)
 	}
@@ -238,7 +238,7 @@ func (choice *podChoice) trialPod(now time.Time, req *core.Query) int {
 func (p *Pool) claimSlotlessLocked(choice *podChoice) *Lease {
 	best := slices.MinFunc(choice.backends, func(a, b *backend) int { return cmp.Compare(a.pod.lastSlotless, b.pod.lastSlotless) })
 	best.pod.lastSlotless = p.claims
-	p.wakeLocked(best)
+	p.models.wakeBackend(best)
 	best.requests.slotless++
 	l := p.newLeaseLocked(best)
 	l.slot.none = true

@@ -55,13 +55,13 @@ type leaseContext struct {
 	promptBytes        int
 }
 
-// contextLimitLocked returns the tokens that all requests on b may have together, or 0 if there is no such limit.
-func (p *Pool) contextLimitLocked(b *backend) int64 {
+// contextLimit returns the tokens that all requests on b may have together, or 0 if there is no such limit.
+func (b *backend) contextLimit(o *Options) int64 {
 	if b.context.sharing == engine.NeverShared {
 		return 0
 	}
-	if p.options.CacheTokens != nil {
-		if stated := p.options.CacheTokens(b.model.name); stated > 0 {
+	if o.CacheTokens != nil {
+		if stated := o.CacheTokens(b.model.name); stated > 0 {
 			return stated
 		}
 	}
@@ -94,9 +94,9 @@ func (b *backend) expectedTokens(req *core.Query, limit int64) int64 {
 	return min(limit, prompt+output)
 }
 
-// hasContextForLocked reports whether req fits in b's context, beside the requests that the pod holds.
-func (p *Pool) hasContextForLocked(now time.Time, b *backend, req *core.Query) bool {
-	limit := p.contextLimitLocked(b)
+// hasContextFor reports whether req fits in b's context, beside the requests that the pod holds.
+func (b *backend) hasContextFor(now time.Time, req *core.Query, o *Options) bool {
+	limit := b.contextLimit(o)
 	if limit == 0 {
 		return true
 	}
@@ -114,16 +114,16 @@ func (c *modelContexts) isOvertaken(now time.Time, b *backend, req *core.Query) 
 	return req.Overtakes && c.awaited == b && now.Sub(c.awaitedAt) < freshFor
 }
 
-// awaitContextLocked records that req has found the pods in choice.full without room. If it is first in the queue, it gets
+// awaitContext records that req has found the pods in choice.full without room. If it is first in the queue, it gets
 // a claim on the emptiest shared context, so that a stream of small requests cannot keep it waiting.
-func (p *Pool) awaitContextLocked(now time.Time, choice *podChoice, m *model, req *core.Query) {
+func (choice *podChoice) awaitContext(now time.Time, m *model, req *core.Query, o *Options) {
 	if req.Overtakes {
 		return
 	}
 	c := &m.contexts
 	c.awaited = nil
 	for _, b := range choice.full {
-		if limit := p.contextLimitLocked(b); limit > 0 && (c.awaited == nil || b.context.held < c.awaited.context.held) {
+		if limit := b.contextLimit(o); limit > 0 && (c.awaited == nil || b.context.held < c.awaited.context.held) {
 			c.awaited, c.awaitedTokens, c.awaitedAt = b, b.expectedTokens(req, limit), now
 		}
 	}
@@ -136,7 +136,7 @@ func (l *Lease) holdContext(now time.Time, req *core.Query) {
 		return
 	}
 	l.context.promptBytes = req.PromptBytes
-	l.context.tokens = b.expectedTokens(req, cmp.Or(l.pool.contextLimitLocked(b), b.offer.context, assumedContext))
+	l.context.tokens = b.expectedTokens(req, cmp.Or(b.contextLimit(&l.pool.options), b.offer.context, assumedContext))
 	if c := &b.model.contexts; c.isOvertaken(now, b, req) {
 		l.context.overtaking = l.context.tokens
 	} else if !req.Overtakes {

@@ -21,27 +21,27 @@ type ledger struct {
 	isOn    bool // conversations are tracked: the operator's setting allows it, and a pod may cache prompts
 }
 
-// ledgerLocked returns m's ledger, after updating the ledger if that is due.
-func (p *Pool) ledgerLocked(now time.Time, m *model) *conversations.Ledger {
+// currentLedger returns m's ledger, after updating the ledger if that is due.
+func (m *model) currentLedger(now time.Time, ev *events, o *Options) *conversations.Ledger {
 	if now.Sub(m.ledger.updated) < conversations.UpdateEvery {
 		return &m.ledger.Ledger
 	}
 	m.ledger.updated = now
 	overflow := conversations.Spill
-	if p.options.CacheOverflow != nil {
-		overflow = p.options.CacheOverflow(m.name)
+	if o.CacheOverflow != nil {
+		overflow = o.CacheOverflow(m.name)
 	}
 	// While no pod is in rotation, the ledger keeps its previous pods. A short outage would otherwise release all the
 	// requests that wait for room in a cache at once.
 	m.ledger.isOn = overflow != conversations.Ignore && slices.ContainsFunc(m.backends, (*backend).mayCache)
 	if !m.ledger.isOn && len(m.backends) > 0 {
 		m.ledger.pods = nil
-	} else if pods := p.ledgerPodsLocked(m); len(pods) > 0 {
+	} else if pods := m.ledgerPods(o); len(pods) > 0 {
 		m.ledger.pods = pods
 	}
 	m.ledger.Update(now, overflow, m.ledger.pods)
 	if m.ledger.HasNews() {
-		p.notifyLoaded()
+		ev.loadChanged()
 	}
 	return &m.ledger.Ledger
 }
@@ -54,7 +54,7 @@ func (p *Pool) newTurnLocked(now time.Time, m *model, req *core.Query) *conversa
 	if !conversations.Counts(&req.Request) {
 		return nil
 	}
-	if ledger := p.ledgerLocked(now, m); !m.ledger.isOn && !ledger.KnowsSize() {
+	if ledger := m.currentLedger(now, &p.events, &p.options); !m.ledger.isOn && !ledger.KnowsSize() {
 		return nil
 	}
 	p.turns++
@@ -65,14 +65,14 @@ func (p *Pool) newTurnLocked(now time.Time, m *model, req *core.Query) *conversa
 // waitingTurnLocked returns the ledger of req's model, and the turn that [Pool.AnnounceTurn] has made for req. The turn is nil
 // once it has started or ended.
 func (p *Pool) waitingTurnLocked(now time.Time, req *core.Query) (*conversations.Ledger, *conversations.Turn) {
-	m := p.models[req.Model]
+	m := p.models.byName[req.Model]
 	if m == nil {
-		m = p.removed[req.Model]
+		m = p.models.removed[req.Model]
 	}
 	if m == nil {
 		return nil, nil
 	}
-	return &m.ledger.Ledger, p.ledgerLocked(now, m).Waiting(req.Announced)
+	return &m.ledger.Ledger, m.currentLedger(now, &p.events, &p.options).Waiting(req.Announced)
 }
 
 // AnnounceTurn adds a request that is still looking for a pod or a region to its model's ledger, and holds the request back if
@@ -84,8 +84,8 @@ func (p *Pool) waitingTurnLocked(now time.Time, req *core.Query) (*conversations
 func (p *Pool) AnnounceTurn(now time.Time, req core.Query) uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	m := p.models[req.Model]
-	if m == nil || !p.ledgerLocked(now, m).KnowsSize() {
+	m := p.models.byName[req.Model]
+	if m == nil || !m.currentLedger(now, &p.events, &p.options).KnowsSize() {
 		return 0 // the ledger will get the request when it starts
 	}
 	t := p.newTurnLocked(now, m, &req)
@@ -95,15 +95,15 @@ func (p *Pool) AnnounceTurn(now time.Time, req core.Query) uint64 {
 	hasRun := len(req.Tried) > 0 || req.Same != core.Fingerprint{}
 	hasMovedHere := req.From != "" && t.IsReturning()
 	if !hasRun && !hasMovedHere {
-		m.ledger.Hold(now, t, func(pod conversations.Name) bool { return p.usableLocked(pod, &req) != nil })
+		m.ledger.Hold(now, t, func(pod conversations.Name) bool { return p.pods.usable(pod, &req) != nil })
 	}
-	p.notifyLoaded()
+	p.events.loadChanged()
 	return t.ID
 }
 
-// usableLocked returns the named pod's backend for req's model if that backend meets req's constraints, and otherwise nil.
-func (p *Pool) usableLocked(name conversations.Name, req *core.Query) *backend {
-	holder := p.holders[prefix.Holder(name)]
+// usable returns the named pod's backend for req's model if that backend meets req's constraints, and otherwise nil.
+func (ps *podSet) usable(name conversations.Name, req *core.Query) *backend {
+	holder := ps.byHolder[prefix.Holder(name)]
 	if holder == nil {
 		return nil
 	}
@@ -130,8 +130,8 @@ func (p *Pool) AdviseTurn(now time.Time, req *core.Query, targets []conversation
 func (p *Pool) AskText(now time.Time, req *core.Query, longest prefix.Match) soonest.Text {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if m := p.models[req.Model]; m != nil {
-		return p.ledgerLocked(now, m).Ask(now, &req.Request, longest, m.caches.retention.Evicted(now))
+	if m := p.models.byName[req.Model]; m != nil {
+		return m.currentLedger(now, &p.events, &p.options).Ask(now, &req.Request, longest, m.caches.retention.Evicted(now))
 	}
 	return soonest.Text{}
 }
@@ -149,7 +149,7 @@ func (p *Pool) ConcludeTurn(now time.Time, req *core.Query, movedTo core.RegionI
 	default:
 		ledger.End(now, t, &core.Outcome{End: core.EndNotStarted})
 	}
-	p.notifyLoaded()
+	p.events.loadChanged()
 }
 
 // keepToRoomLocked applies if req has reserved cache memory on a pod. It drops the other candidates whose caches cannot
@@ -160,7 +160,7 @@ func (p *Pool) keepToRoomLocked(now time.Time, choice *podChoice, m *model, req 
 	if t == nil {
 		return
 	}
-	reserved := p.usableLocked(m.ledger.Reserved(t), req)
+	reserved := p.pods.usable(m.ledger.Reserved(t), req)
 	if reserved == nil || reserved.open() == 0 || !reserved.trusted() {
 		return
 	}
@@ -168,13 +168,13 @@ func (p *Pool) keepToRoomLocked(now time.Time, choice *podChoice, m *model, req 
 	if !slices.ContainsFunc(choice.backends, hasRoom) {
 		c, _ := reserved.candidate(now, reserved.open())
 		switch {
-		case !p.reserves.restrains(now, req) && p.mayQueueLocked(now, reserved, req, c.ModelInFlight):
+		case !p.reserves.restrains(now, req) && reserved.mayQueue(now, req, c.ModelInFlight, &p.options):
 		case req.HeldSince.IsZero():
 			return
 		default:
 			choice.awaited = append(choice.awaited, reserved)
 		}
-		p.describeCacheLocked(now, reserved, req, &c)
+		p.prompts.describeCache(now, reserved, req, &c)
 		choice.add(reserved, &c)
 	}
 	choice.prefer(hasRoom)
@@ -214,7 +214,7 @@ func (l *Lease) startTurn(now time.Time, req *core.Query) {
 func (p *Pool) ConversationPods(name core.ModelName) (pods, low float64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if m := p.models[name]; m != nil {
+	if m := p.models.byName[name]; m != nil {
 		return m.ledger.Demand()
 	}
 	return 0, 0
@@ -225,7 +225,7 @@ func (p *Pool) ConversationPods(name core.ModelName) (pods, low float64) {
 func (p *Pool) ReportConversations(now time.Time) (report []byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, m := range p.sortedModelsLocked() {
+	for _, m := range p.models.inOrder() {
 		report = m.ledger.AppendReport(report, now, m.ledger.model)
 	}
 	return report
@@ -237,9 +237,9 @@ func (p *Pool) MergeConversations(now time.Time, report []byte) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return conversations.Merge(now, report, func(hash conversations.Name) *conversations.Ledger {
-		for _, m := range p.sortedModelsLocked() {
+		for _, m := range p.models.inOrder() {
 			if m.ledger.model == hash {
-				return p.ledgerLocked(now, m)
+				return m.currentLedger(now, &p.events, &p.options)
 			}
 		}
 		return nil
@@ -270,12 +270,12 @@ func (b *backend) ledgerPod(stated int64) conversations.Pod {
 	return pod.Sharing(b.model.ledger.TokensPerPod(), others)
 }
 
-// ledgerPodsLocked describes the caches of m's pods in rotation, for m's ledger. A new pod is left out until it reports the
+// ledgerPods describes the caches of m's pods in rotation, for m's ledger. A new pod is left out until it reports the
 // size of its cache, or has served a request without reporting a size.
-func (p *Pool) ledgerPodsLocked(m *model) (pods []conversations.Pod) {
+func (m *model) ledgerPods(o *Options) (pods []conversations.Pod) {
 	var stated int64
-	if p.options.CacheTokens != nil {
-		stated = p.options.CacheTokens(m.name)
+	if o.CacheTokens != nil {
+		stated = o.CacheTokens(m.name)
 	}
 	isMetered := func(b *backend) bool { return b.cache.sharedMeter() != nil }
 	if stated == 0 && m.ledger.IsEmpty() && len(m.ledger.pods) == 0 && !slices.ContainsFunc(m.backends, isMetered) {

@@ -2,7 +2,8 @@
 // of pods from discovery, the results of health checks, the pods' own metrics and its own counts of requests. [Pool.Claim]
 // chooses a pod for a request and returns a [Lease], which holds a slot on that pod until [Lease.Done].
 //
-// One lock covers all models, because models on the same pod share a GPU. Methods whose names end in Locked need that lock.
+// One lock covers all models, because models on the same pod share a GPU. Methods whose names end in Locked need that lock, as do
+// those of the pool's parts.
 // The package has no clock, goroutines or I/O. Callers pass the time, so the simulator can run the same code. Changes that
 // depend on time happen in a tick. [Pool.Claim], [Pool.Canaries], [Pool.Models] and [Pool.Tick] each run a tick if 100 ms
 // have passed since the last one.
@@ -42,9 +43,12 @@
 // # Reading order
 //
 // Start with pod.go. It declares the pod, the backend and the model as lists of parts, one for each subject. The file of a
-// subject declares its parts, and has the rules that combine them with those of other subjects.
+// subject declares its parts, and has the rules that combine them with those of other subjects. A rule is a method of the
+// backend, model or set that it changes, and its arguments name all else that it needs. Only the entry points, and the steps
+// that coordinate several parts, are methods of [Pool].
 //
-//  1. The pool: pool.go has the set of pods and the tick, and options.go the settings.
+//  1. The pool: pool.go has the tick, and options.go the settings. podset.go, modelset.go, prompts.go and events.go are the
+//     pool's own parts.
 //  2. A request: eligible.go says which pods can serve it, claim.go and choice.go choose one, and lease.go holds the slot.
 //     reserve.go keeps slots from requests of low priority.
 //  3. A pod's load: load.go counts this agent's requests, and streams.go follows their first tokens. peers.go adds the

@@ -45,12 +45,12 @@ func (p *Pool) ejectLocked(now time.Time, b *backend, why string) bool {
 	if !verdict.MayEject(b.model.countEjected()) {
 		return false
 	}
-	p.wakeLocked(b)
+	p.models.wakeBackend(b)
 	b.stepOutlier(now, verdict.EventEjected, &p.options)
 	b.ejection.record.Forget()
 	b.ejection.why = why
-	p.metrics.ejections.WithLabelValues(string(b.model.name), "errors").Inc()
-	p.notify()
+	p.events.metrics.ejections.WithLabelValues(string(b.model.name), "errors").Inc()
+	p.events.statusChanged()
 	return true
 }
 
@@ -94,9 +94,9 @@ func (m *model) countEjected() (taking, ejected int) {
 	return taking, ejected
 }
 
-// readmitExcessLocked readmits pods, earliest ejection expiry first, until at
+// readmitExcess readmits pods, earliest ejection expiry first, until at
 // most half are ejected. It reports whether it readmitted any.
-func (p *Pool) readmitExcessLocked(now time.Time, m *model) bool {
+func (m *model) readmitExcess(now time.Time, o *Options) bool {
 	readmitted := false
 	for verdict.TooManyEjected(m.countEjected()) {
 		var first *backend
@@ -109,7 +109,7 @@ func (p *Pool) readmitExcessLocked(now time.Time, m *model) bool {
 		if first == nil {
 			return readmitted
 		}
-		first.stepOutlier(now, verdict.EventPardoned, &p.options)
+		first.stepOutlier(now, verdict.EventPardoned, o)
 		readmitted = true
 	}
 	return readmitted

@@ -57,7 +57,7 @@ func (b *backend) hasAPI(req *core.Request) bool {
 // loaded is assumed to have every version. Call it after [Pool.SetPods].
 func (p *Pool) SetVersions(loaded map[core.Seat][]int64) {
 	p.mu.Lock()
-	for _, m := range p.models {
+	for _, m := range p.models.byName {
 		m.offers.versions = map[int64]bool{}
 		for _, b := range m.backends {
 			b.offer.versions = loaded[core.Seat{Pod: b.pod.id, Model: m.name}]
@@ -82,7 +82,7 @@ func (b *backend) lacksVersion(req *core.Query) bool {
 func (p *Pool) Check(req core.Query) Refusal {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	m := p.models[req.Model]
+	m := p.models.byName[req.Model]
 	if m == nil {
 		return Claimed
 	}
@@ -91,7 +91,7 @@ func (p *Pool) Check(req core.Query) Refusal {
 	if pinned {
 		refusal = PinnedOut
 	}
-	for b := range p.eachAllowedLocked(m, req.Pods) {
+	for b := range p.pods.eachAllowed(m, req.Pods) {
 		switch {
 		case !b.discovery.listed, pinned && b.open() == 0:
 		case b.hasAPI(&req.Request):
@@ -114,7 +114,7 @@ func Pinned(req core.Query) bool { return req.Pods != nil && req.Adapter == "" }
 func (p *Pool) AllServe(name core.ModelName, f core.Frontend) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	m := p.models[name]
+	m := p.models.byName[name]
 	return m == nil || !slices.ContainsFunc(m.backends, func(b *backend) bool { return !b.offer.hasPort(f) || b.limitsSender() })
 }
 
@@ -122,11 +122,11 @@ func (p *Pool) AllServe(name core.ModelName, f core.Frontend) bool {
 func (p *Pool) Serves(req *core.Query) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	m := p.models[req.Model]
+	m := p.models.byName[req.Model]
 	if m == nil {
 		return false
 	}
-	for b := range p.eachAllowedLocked(m, req.Pods) {
+	for b := range p.pods.eachAllowed(m, req.Pods) {
 		if b.offer.mayHaveVersion(req.Version) && b.open() > 0 && b.hasAPI(&req.Request) {
 			return true
 		}
@@ -138,12 +138,12 @@ func (p *Pool) Serves(req *core.Query) bool {
 func (p *Pool) Eligible(req core.Query) []core.PodID {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	m := p.models[req.Model]
+	m := p.models.byName[req.Model]
 	if m == nil {
 		return nil
 	}
 	var pods []core.PodID
-	for _, b := range p.allowedLocked(m, req.Pods) {
+	for _, b := range p.pods.allowed(m, req.Pods) {
 		if b.open() > 0 && b.fits(&req) {
 			pods = append(pods, b.pod.id)
 		}
@@ -155,17 +155,8 @@ func (p *Pool) Eligible(req core.Query) []core.PodID {
 func (p *Pool) HasOther(req core.Query, than core.PodID) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	m := p.models[req.Model]
-	return m != nil && p.hasOtherLocked(m, &req, than)
-}
-
-func (p *Pool) hasOtherLocked(m *model, req *core.Query, than core.PodID) bool {
-	for b := range p.eachAllowedLocked(m, req.Pods) {
-		if b.pod.id != than && b.open() > 0 && b.fits(req) {
-			return true
-		}
-	}
-	return false
+	m := p.models.byName[req.Model]
+	return m != nil && p.pods.hasOther(m, &req, than)
 }
 
 // HasAlternative reports whether it is worth sending req to a pod other than the given pod. That is so if another pod could
@@ -173,8 +164,8 @@ func (p *Pool) hasOtherLocked(m *model, req *core.Query, than core.PodID) bool {
 func (p *Pool) HasAlternative(req core.Query, to core.PodID) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	m := p.models[req.Model]
-	return m != nil && !m.health.stalls.silent && p.hasOtherLocked(m, &req, to)
+	m := p.models.byName[req.Model]
+	return m != nil && !m.health.stalls.silent && p.pods.hasOther(m, &req, to)
 }
 
 // The pods of a model may have different context sizes, which limit the tokens of a request. The size of a prompt in tokens
@@ -186,7 +177,7 @@ func (p *Pool) HasAlternative(req core.Query, to core.PodID) bool {
 func (p *Pool) SetContextSizes(listed map[core.Seat]int64, sharing map[core.Seat]engine.Sharing) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, m := range p.models {
+	for _, m := range p.models.byName {
 		m.contexts.overflowed = false
 		for _, b := range m.backends {
 			seat := core.Seat{Pod: b.pod.id, Model: m.name}
@@ -262,7 +253,7 @@ func (l *Lease) PodsWithTooSmallContext(req *core.Query) []core.PodID {
 	}
 	var pods []core.PodID
 	hasOther := false
-	for b := range p.eachAllowedLocked(m, req.Pods) {
+	for b := range p.pods.eachAllowed(m, req.Pods) {
 		isSmaller := b.offer.context > 0 && b.offer.context < l.backend.offer.context
 		if isSmaller || b.offer.context == l.backend.offer.context {
 			pods = append(pods, b.pod.id)

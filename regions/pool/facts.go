@@ -82,7 +82,7 @@ func (r *report) adjusted(own, peers, open int) int {
 // see [capacity.Estimator].
 func (p *Pool) SetFacts(now time.Time, id core.PodID, name core.ModelName, f core.Facts) {
 	p.mu.Lock()
-	b := p.backendLocked(id, name)
+	b := p.pods.backend(id, name)
 	if b == nil {
 		p.mu.Unlock()
 		return
@@ -91,7 +91,7 @@ func (p *Pool) SetFacts(now time.Time, id core.PodID, name core.ModelName, f cor
 	hasWork := f.Active > 0 || f.Waiting > 0 || f.Generated != b.facts.Generated
 	isResized := f.Slots != b.facts.Slots || f.Batch != b.facts.Batch
 	if countsInSum := hasWork && b.group.leader() == b; countsInSum || isResized {
-		p.wakeLocked(b)
+		p.models.wakeBackend(b)
 	}
 	changed := b.facts.Fingerprint != f.Fingerprint
 	if b.facts.identify(f.Fingerprint) {
@@ -107,7 +107,7 @@ func (p *Pool) SetFacts(now time.Time, id core.PodID, name core.ModelName, f cor
 	engine := b.sharedEngine()
 	b.facts.Facts = f
 	if b.sharedEngine() != engine {
-		p.relinkLocked(now, b, engine)
+		p.models.relink(now, b, engine)
 	}
 	if f.At.After(b.facts.load.at) && (f.Active >= 0 || f.Waiting >= 0) {
 		waiting := max(0, f.Waiting)
@@ -125,7 +125,7 @@ func (p *Pool) SetFacts(now time.Time, id core.PodID, name core.ModelName, f cor
 	}
 	b.updateSlots(now, &p.options)
 	if changed {
-		p.notify()
+		p.events.statusChanged()
 	}
 	p.mu.Unlock()
 	p.notifyFree(name)

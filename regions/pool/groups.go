@@ -67,9 +67,9 @@ func (b *backend) join() {
 	b.group.members = slices.Insert(b.group.members, i, b)
 }
 
-// relinkLocked makes b share the slots of its current engine, instead of those of the engine named previous.
-func (p *Pool) relinkLocked(now time.Time, b *backend, previous core.ModelName) {
-	p.wakeLocked(b)
+// relink makes b share the slots of its current engine, instead of those of the engine named previous.
+func (ms *modelSet) relink(now time.Time, b *backend, previous core.ModelName) {
+	ms.wakeBackend(b)
 	left := b.group
 	isThis := func(other *backend) bool { return other == b }
 	left.members = slices.DeleteFunc(left.members, isThis)
@@ -79,8 +79,8 @@ func (p *Pool) relinkLocked(now time.Time, b *backend, previous core.ModelName) 
 	}
 	b.pod.groups.restIdle(now)
 	b.join()
-	b.rest.resting = true // so that wakeLocked adds b to the new group's awake members
-	p.wakeLocked(b)
+	b.rest.resting = true // so that wakeBackend adds b to the new group's awake members
+	ms.wakeBackend(b)
 }
 
 // sharedLoad returns the number of requests that all agents have for other models on the backend's engine.
@@ -197,20 +197,6 @@ func (gs *engineGroups) restIdle(now time.Time) {
 	})
 }
 
-// wakeLocked wakes b and its model if b is resting. Call it before giving the backend work or changing its state.
-func (p *Pool) wakeLocked(b *backend) {
-	if b.rest.resting {
-		b.wake()
-		p.wakeModelLocked(b.model)
-	}
-}
-
-// wantLocked records that a request has found b full, and keeps b awake for wantedFor.
-func (p *Pool) wantLocked(now time.Time, b *backend) {
-	p.wakeLocked(b)
-	b.rest.wanted = now
-}
-
 func (b *backend) wake() {
 	g := b.group
 	p := b.pod
@@ -224,21 +210,6 @@ func (b *backend) wake() {
 	g.awake = append(g.awake, b)
 }
 
-// wakeModelLocked marks m as awake, so that the next tick visits it.
-func (p *Pool) wakeModelLocked(m *model) {
-	if !m.awake && p.models[m.name] == m {
-		m.awake = true
-		p.awake = append(p.awake, m)
-	}
-}
-
-// wakeModelsLocked marks the model of each awake backend on the given pod as awake, so that the next tick visits it.
-func (p *Pool) wakeModelsLocked(of *pod) {
-	for b := range of.groups.eachAwake {
-		p.wakeModelLocked(b.model)
-	}
-}
-
 // wakeAll wakes all of the pod's backends. It does not mark their models as awake.
 func (p *pod) wakeAll() {
 	p.groups.awake = p.groups.awake[:0]
@@ -250,40 +221,6 @@ func (p *pod) wakeAll() {
 	}
 	for _, b := range p.backends {
 		b.wake()
-	}
-}
-
-// settleLocked puts idle backends to rest on every pod with more than fewModels models. If all is set, it first wakes all
-// their backends, so that the capacity of the resting ones is summed afresh.
-func (p *Pool) settleLocked(now time.Time, all bool) {
-	for _, current := range p.crowded {
-		if all {
-			current.wakeAll()
-		}
-		if current.isCrowded() {
-			current.groups.settle(now)
-		}
-	}
-}
-
-// dueLocked returns the models that a tick visits: every model if all is set, and otherwise the awake models.
-func (p *Pool) dueLocked(all bool) []*model {
-	if all {
-		return p.sortedModelsLocked()
-	}
-	return p.awake
-}
-
-// listAwakeLocked rebuilds p.awake from visited, the models that a tick has just visited. A model stays awake if it has an
-// awake backend, or has no backend at all.
-func (p *Pool) listAwakeLocked(visited []*model) {
-	p.awake = p.awake[:0] // visited may be this same slice, which is safe because writes never get ahead of reads
-	for _, m := range visited {
-		hasAwakeBackend := slices.ContainsFunc(m.backends, func(b *backend) bool { return !b.rest.resting })
-		m.awake = hasAwakeBackend || len(m.backends) == 0
-		if m.awake {
-			p.awake = append(p.awake, m)
-		}
 	}
 }
 

@@ -89,7 +89,7 @@ func (l *Lease) RecordResult(now time.Time, req *core.Request, result Evidence) 
 	}
 	if b := l.backend; b.responsive() && b.failures.repeats(now, l.arrival.at, b.facts.incarnation) {
 		m.health.evidence.Add(now, by, result)
-		p.evaluateHealthLocked(now, m)
+		m.evaluateHealth(now, &p.events)
 	}
 }
 
@@ -109,41 +109,41 @@ func (m *model) mostPodsFailed(now time.Time) bool {
 	return 2*blamed > taking
 }
 
-// evaluateHealthLocked opens the model's breaker if the results of recent requests and canaries show that its pods fail valid
+// evaluateHealth opens the model's breaker if the results of recent requests and canaries show that its pods fail valid
 // requests.
-func (p *Pool) evaluateHealthLocked(now time.Time, m *model) {
+func (m *model) evaluateHealth(now time.Time, ev *events) {
 	h := &m.health
 	trustCanary := h.canaries.valid || now.Sub(h.stalls.lastStart) >= servesNobody
 	if !h.breaker.open && showsFailing(h.evidence.BySender(now.Add(-evidenceFor)), trustCanary, h.canaries.suspected) {
-		p.tripLocked(now, m, "errors")
+		m.openBreaker(now, "errors", ev)
 	}
 }
 
-func (p *Pool) tripLocked(now time.Time, m *model, reason string) {
+func (m *model) openBreaker(now time.Time, reason string, ev *events) {
 	m.health.breaker.trip(now)
-	p.metrics.trips.WithLabelValues(string(m.name), reason).Inc()
-	p.notify()
+	ev.metrics.trips.WithLabelValues(string(m.name), reason).Inc()
+	ev.statusChanged()
 }
 
-// tickHealthLocked looks for stalls among the model's pods, and opens or closes the model's breaker. passed is the time
+// tickHealth looks for stalls among the model's pods, and opens or closes the model's breaker. passed is the time
 // since the previous tick.
-func (p *Pool) tickHealthLocked(now time.Time, m *model, passed time.Duration) {
+func (m *model) tickHealth(now time.Time, passed time.Duration, ev *events) {
 	h := &m.health
-	failing := p.countStallsLocked(now, m, passed)
+	failing := m.countStalls(now, passed, ev)
 	m.noteReady()
 	if h.stalls.updateSilent() {
 		m.speed.forget() // waits for a stalled pod say nothing about its speed
-		p.notify()
+		ev.statusChanged()
 	}
 	switch {
 	case h.stalls.silent && failing && !h.breaker.open:
-		p.tripLocked(now, m, "stalled")
+		m.openBreaker(now, "stalled", ev)
 	case !h.stalls.silent && h.breaker.open && h.breaker.mayClose(now):
 		// Results and timings from before the recovery say nothing about the repaired pods.
 		h.breaker.close(now)
 		h.evidence = h.evidence[:0]
 		m.speed.forget()
-		p.notify()
+		ev.statusChanged()
 	}
 }
 
@@ -161,7 +161,7 @@ func (h *health) withheld(now time.Time) core.Permille {
 func (p *Pool) SuspectModel(name core.ModelName) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if m := p.models[name]; m != nil {
+	if m := p.models.byName[name]; m != nil {
 		m.health.canaries.suspect()
 	}
 }
@@ -171,7 +171,7 @@ func (p *Pool) SuspectModel(name core.ModelName) {
 func (p *Pool) SuspectStall(now time.Time, name core.ModelName) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if m := p.models[name]; m != nil {
+	if m := p.models.byName[name]; m != nil {
 		m.health.stalls.recordSilence(now)
 	}
 }
@@ -181,7 +181,7 @@ func (p *Pool) SuspectStall(now time.Time, name core.ModelName) {
 func (p *Pool) ShouldDivert(now time.Time, name core.ModelName) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	m := p.models[name]
+	m := p.models.byName[name]
 	if m == nil {
 		return false
 	}

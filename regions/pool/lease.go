@@ -57,12 +57,12 @@ func (l *Lease) Pod() core.Pod { return *l.spec }
 // occupyLocked takes a slot of b for req and returns the lease. cached is the number of bytes of the prompt that b is
 // expected to have cached.
 func (p *Pool) occupyLocked(now time.Time, b *backend, req *core.Query, cached int) *Lease {
-	p.wakeLocked(b)
+	p.models.wakeBackend(b)
 	b.pod.lastClaim = p.claims
 	l := p.newLeaseLocked(b)
 	l.by = sender.Of(&req.Request)
 	l.arrival = b.arrive(now)
-	p.notifyLoaded()
+	p.events.loadChanged()
 	if req.Class < core.ClassNormal {
 		l.slot.low = p.reserves.byModel[b.model.name]
 	}
@@ -120,13 +120,13 @@ func (l *Lease) AddSlot(now time.Time) bool {
 		b.hold(now, false, &p.options)
 		return false
 	}
-	if l.slot.low != nil && p.isReservedLocked(now, b, &core.Query{Request: core.Request{Model: b.model.name, Class: core.ClassLow}}) {
+	if l.slot.low != nil && p.reserves.isReserved(now, b, &core.Query{Request: core.Request{Model: b.model.name, Class: core.ClassLow}}, &p.options) {
 		return false
 	}
 	l.slot.extra++
 	l.slot.countLow(1)
 	b.requests.claim()
-	p.notifyLoaded()
+	p.events.loadChanged()
 	return true
 }
 
@@ -140,7 +140,7 @@ func (l *Lease) ReleaseSlot() {
 		l.slot.extra--
 		l.slot.countLow(-1)
 		b.requests.release()
-		p.notifyLoaded()
+		p.events.loadChanged()
 	}
 	p.mu.Unlock()
 	if held {
@@ -154,10 +154,10 @@ func (l *Lease) Done(now time.Time, out core.Outcome) {
 	p := l.pool
 	b := l.backend
 	if !l.release(now, out) {
-		p.metrics.doubles.Inc()
+		p.events.metrics.doubles.Inc()
 		return
 	}
-	p.metrics.ends.Get(labels[core.End]{b.model.name, out.End}).Inc()
+	p.events.metrics.ends.Get(labels[core.End]{b.model.name, out.End}).Inc()
 	if !l.slot.none {
 		l.notifyFree()
 	}
@@ -186,14 +186,14 @@ func (l *Lease) release(now time.Time, out core.Outcome) bool {
 		l.endPrompt(now, &out)
 		l.releaseContext(now, &out)
 		l.rank.release()
-		p.notifyLoaded()
+		p.events.loadChanged()
 		l.recordOutcome(now, out)
 	}
 	if !b.discovery.listed && b.requests.idle() {
 		b.pod.sweep()
-		p.wakeModelsLocked(b.pod)
-		p.sweepLocked()
-		p.notify()
+		p.models.wakeAllOn(b.pod)
+		p.pods.sweep()
+		p.events.statusChanged()
 	}
 	return true
 }

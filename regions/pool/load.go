@@ -148,7 +148,7 @@ func (l *Lease) IsOnlyRequest(now time.Time) bool {
 func (p *Pool) Activity(now time.Time, id core.PodID) (requests int, silence time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	current := p.pods[id]
+	current := p.pods.byID[id]
 	if current == nil {
 		return 0, math.MaxInt64
 	}
@@ -164,7 +164,7 @@ func (p *Pool) Activity(now time.Time, id core.PodID) (requests int, silence tim
 func (p *Pool) ModelsInUse(id core.PodID) (names []core.ModelName) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	current := p.pods[id]
+	current := p.pods.byID[id]
 	if current == nil {
 		return nil
 	}
@@ -183,11 +183,11 @@ func (p *Pool) ModelsInUse(id core.PodID) (names []core.ModelName) {
 func (p *Pool) LastBusy(now time.Time, req core.Query) time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	m := p.models[req.Model]
+	m := p.models.byName[req.Model]
 	if m == nil {
 		return time.Time{}
 	}
-	for b := range p.eachAllowedLocked(m, req.Pods) {
+	for b := range p.pods.eachAllowed(m, req.Pods) {
 		if b.fits(&req) && !slices.Contains(req.Tried, b.pod.id) && b.isBusy(now) {
 			return now
 		}
@@ -253,7 +253,7 @@ func (b *backend) mayRunLongCall(now time.Time) bool {
 func (p *Pool) SlotInterval(name core.ModelName) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	m := p.models[name]
+	m := p.models.byName[name]
 	if m == nil {
 		return 0
 	}
@@ -270,7 +270,7 @@ func (p *Pool) SlotInterval(name core.ModelName) time.Duration {
 func (p *Pool) Occupancy(now time.Time, name core.ModelName) (requests, pods int, service time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	m := p.models[name]
+	m := p.models.byName[name]
 	if m == nil {
 		return 0, 0, 0
 	}

@@ -80,7 +80,7 @@ func (b *backend) mayAwaitLoad(sent time.Time) bool {
 func (p *Pool) SetLoadedModels(at time.Time, id core.PodID, models []core.ModelName) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	current := p.pods[id]
+	current := p.pods.byID[id]
 	if current == nil || at.Before(current.memory.changed) {
 		return
 	}
@@ -173,7 +173,7 @@ func (l *loading) measure(now time.Time, out *core.Outcome, running core.Micros,
 // memory (warm pods), unless the wait for those exceeds the cost of loading the model on another pod. That pod is then the
 // only candidate.
 func (p *Pool) examineLoadedLocked(now time.Time, choice *podChoice, m *model, req *core.Query) Refusal {
-	all := p.allowedLocked(m, req.Pods)
+	all := p.pods.allowed(m, req.Pods)
 	l := &m.loading
 	var warm, cold []*backend
 	wait := never
@@ -196,12 +196,12 @@ func (p *Pool) examineLoadedLocked(now time.Time, choice *podChoice, m *model, r
 			return Claimed
 		}
 	}
-	wait += p.rereadDelayLocked(now, warm, req)
+	wait += p.prompts.rereadDelay(now, warm, req)
 	if !m.traffic.isHeld(now) {
 		l.waitingSince = time.Time{}
 	}
 	waited := now.Sub(cmp.Or(l.waitingSince, now))
-	if b, cost := p.cheapestLoadLocked(now, cold, len(warm)); b != nil && wait > cost-waited {
+	if b, cost := cheapestLoad(now, cold, len(warm), &p.options); b != nil && wait > cost-waited {
 		p.examineLocked(now, choice, req, []*backend{b})
 		if len(choice.backends) > 0 {
 			return Claimed
@@ -216,14 +216,14 @@ func (p *Pool) examineLoadedLocked(now time.Time, choice *podChoice, m *model, r
 	return Full
 }
 
-// rereadDelayLocked returns the time that req loses because the pods in warm, which have the model in memory, must read its
+// rereadDelay returns the time that req loses because the pods in warm, which have the model in memory, must read its
 // conversation's history again. That happens on a pod that runs one request at a time, and so caches only one prompt, if
 // another conversation has used the pod since. The result is at most the time that loading the model takes, so that it alone
 // never justifies displacing another model.
-func (p *Pool) rereadDelayLocked(now time.Time, warm []*backend, req *core.Query) time.Duration {
+func (pi *promptIndex) rereadDelay(now time.Time, warm []*backend, req *core.Query) time.Duration {
 	var sent, kept int
 	for _, b := range warm {
-		match := p.matchLocked(now, b, &req.Request)
+		match := pi.match(now, b, &req.Request)
 		if match.Continues {
 			sent = max(sent, match.Whole.Bytes)
 		}
@@ -240,12 +240,12 @@ func (p *Pool) rereadDelayLocked(now time.Time, warm []*backend, req *core.Query
 	return min(time.Duration(services*float64(m.latency.serviceTime())), m.loading.loadTime())
 }
 
-// cheapestLoadLocked returns the backend in among on which loading the model costs least, and that cost. warm is the number
+// cheapestLoad returns the backend in among on which loading the model costs least, and that cost. warm is the number
 // of pods that already have the model. best is nil if no pod may load the model now.
-func (p *Pool) cheapestLoadLocked(now time.Time, among []*backend, warm int) (best *backend, least time.Duration) {
+func cheapestLoad(now time.Time, among []*backend, warm int, o *Options) (best *backend, least time.Duration) {
 	least = never
 	for _, b := range among {
-		cost := p.loadCostLocked(now, b, warm)
+		cost := b.loadCost(now, warm, o)
 		if isIdleLonger := best != nil && cost == least && b.pod.lastClaim < best.pod.lastClaim; cost < least || isIdleLonger {
 			best = b
 			least = cost
@@ -287,12 +287,12 @@ func (b *backend) isWorthLoadingForTrial(now time.Time, req *core.Query) bool {
 // never is an infinite cost or wait. As a cost, it marks a load of a model that must not happen now.
 const never = time.Duration(math.MaxInt64)
 
-// loadCostLocked returns the cost of loading b's model into the memory of b's pod. The cost is a time: loading is worthwhile
+// loadCost returns the cost of loading b's model into the memory of b's pod. The cost is a time: loading is worthwhile
 // if a request would wait longer than that for the other pods. warm is the number of pods that already have the model. The
 // result is never if the load must not happen now.
-func (p *Pool) loadCostLocked(now time.Time, b *backend, warm int) time.Duration {
+func (b *backend) loadCost(now time.Time, warm int, o *Options) time.Duration {
 	l := &b.model.loading
-	delay := b.expectedDelay(now, &p.options)
+	delay := b.expectedDelay(now, o)
 	cost := l.loadTime() - l.forgone // a load that displaces nothing also helps later requests, so past waits count
 	for _, other := range b.pod.backends {
 		m := other.model

@@ -223,8 +223,8 @@ func (b *backend) isDueForTrial(now time.Time, req *core.Query) bool {
 	return p.isPromising && size == 0 || served >= trialEvery*(1+size) && now.Sub(p.lastUsed) >= gap
 }
 
-// addSlowPodsLocked makes a candidate of each pod in choice.slow that would finish req sooner than the faster pods.
-func (p *Pool) addSlowPodsLocked(now time.Time, choice *podChoice, req *core.Query) {
+// addSlowPods makes a candidate of each pod in choice.slow that would finish req sooner than the faster pods.
+func (choice *podChoice) addSlowPods(now time.Time, req *core.Query, prompts *promptIndex) {
 	if len(choice.slow) == 0 {
 		return
 	}
@@ -233,7 +233,7 @@ func (p *Pool) addSlowPodsLocked(now time.Time, choice *podChoice, req *core.Que
 		rounds := max(1, float64(b.expectedLoad(now)+1)/float64(b.parallel()))
 		if b.pace.factor()*rounds <= 1+wait {
 			c, _ := b.candidate(now, b.open())
-			p.describeCacheLocked(now, b, req, &c)
+			prompts.describeCache(now, b, req, &c)
 			choice.add(b, &c)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/core"
-	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 )
 
 // ShareEvery is the interval at which an agent sends changing [Pool.Loads] to the other agents of its region.
@@ -107,15 +106,15 @@ func (p *Pool) SetPeers(now time.Time, agent string, loads []core.PodLoad) {
 	p.mu.Lock()
 	from := p.peerLocked(agent)
 	from.at = now
-	for _, current := range p.pods {
+	for _, current := range p.pods.byID {
 		for b := range current.groups.eachAwake {
 			entry := b.peers.entry(from, b.requests.inFlight)
 			*entry = peerLoad{peer: from, own: b.requests.inFlight, earlier: entry.inFlight}
 		}
 	}
 	for _, l := range loads {
-		if b := p.backendLocked(l.Pod, l.Model); b != nil {
-			p.wakeLocked(b)
+		if b := p.pods.backend(l.Pod, l.Model); b != nil {
+			p.models.wakeBackend(b)
 			entry := b.peers.entry(from, b.requests.inFlight)
 			entry.inFlight = int(min(l.InFlight, maxPeerLoad))
 			entry.starting = min(int(min(l.Starting, maxPeerLoad)), entry.inFlight)
@@ -163,7 +162,7 @@ func (p *Pool) forgetLocked(gone func(*peer) bool) {
 		if !gone(x) {
 			return false
 		}
-		for _, current := range p.pods {
+		for _, current := range p.pods.byID {
 			for _, b := range current.backends {
 				b.peers.forget(x)
 			}
@@ -214,10 +213,7 @@ func (f *peerLoad) weigh(now time.Time, n int) int {
 
 // LoadChanged returns a channel that signals changes in this agent's in-flight counts or conversations, which the caller should
 // then send to the peers. Signals are coalesced and meant for a single receiver.
-func (p *Pool) LoadChanged() <-chan struct{} { return p.loaded }
-
-// notifyLoaded signals the channel of [Pool.LoadChanged] without blocking, so that the caller sends the peers a new report.
-func (p *Pool) notifyLoaded() { wakeup.Notify(p.loaded) }
+func (p *Pool) LoadChanged() <-chan struct{} { return p.events.loaded }
 
 // Loads returns this agent's nonzero in-flight counts for its peers, sorted by
 // pod and model.
@@ -225,7 +221,7 @@ func (p *Pool) Loads() []core.PodLoad {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var out []core.PodLoad
-	for id, current := range p.pods {
+	for id, current := range p.pods.byID {
 		for b := range current.groups.eachAwake {
 			if b.requests.inFlight > 0 {
 				out = append(out, core.PodLoad{

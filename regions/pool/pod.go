@@ -196,7 +196,7 @@ func (m *model) addBackend(b *backend) {
 // the name that was recorded earlier. Call it after [Pool.SetPods].
 func (p *Pool) SetEngines(engines map[core.PodID]string) {
 	p.mu.Lock()
-	for _, pod := range p.pods {
+	for _, pod := range p.pods.byID {
 		if name := engines[pod.id]; name != "" && name != pod.engine {
 			pod.setEngine(p.ticks.last, name, &p.options)
 		}

@@ -33,7 +33,7 @@ func (s *podSize) forgetShown() { s.shown = 0 }
 func (p *Pool) PodSize(name core.ModelName) (fitting, configured core.MilliSlots) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	m := p.models[name]
+	m := p.models.byName[name]
 	if m == nil {
 		return 0, 0
 	}

@@ -1,15 +1,12 @@
 package pool
 
 import (
-	"cmp"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/core"
-	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
@@ -18,38 +15,26 @@ import (
 
 // Pool is one agent's view of its region's pods. It is safe for concurrent use.
 type Pool struct {
-	options Options
-	metrics *metrics
-	changed chan struct{} // capacity 1
-	loaded  chan struct{} // capacity 1
-
+	options  Options
+	events   events
 	reserves reserves
 
-	mu          sync.Mutex // guards the fields below, including all pods and models
-	pods        map[core.PodID]*pod
-	holders     map[prefix.Holder]*pod // the pods by the hash of their ID, which the prefix index and ledgers use
-	crowded     []*pod                 // the pods with many models, whose idle backends rest
-	leaving     []*pod                 // removed pods with requests in flight
-	models      map[core.ModelName]*model
-	sorted      []*model                  // the models in order of name; set to nil on a change, never modified
-	awake       []*model                  // the models that the next tick visits
-	removed     map[core.ModelName]*model // unregistered models that may still have requests in flight
-	saved       savedProofs               // restored proofs for pods and models that are not discovered yet
-	peers       []*peer
-	claims      uint64
-	turns       uint64  // the number of turns that this agent has added to the ledgers
-	leases      []Lease // preallocated leases that have not been handed out yet
-	ticks       ticks
-	rng         *rand.Rand
-	sharedTexts prefix.SharedTexts
-	seen        seenTables
-	scratch     scratch
+	mu      sync.Mutex // guards the fields below, including all pods and models
+	pods    podSet
+	models  modelSet
+	prompts promptIndex
+	saved   savedProofs // restored proofs for pods and models that are not discovered yet
+	peers   []*peer
+	claims  uint64
+	turns   uint64  // the number of turns that this agent has added to the ledgers
+	leases  []Lease // preallocated leases that have not been handed out yet
+	ticks   ticks
+	rng     *rand.Rand
+	scratch scratch
 }
 
 // scratch holds buffers that a pool reuses to avoid allocations. Their contents mean nothing once the lock is released.
 type scratch struct {
-	shortlist      []*backend   // the backends to examine for a request
-	hints          prefix.Hints // the pods that may have a request's prompt cached
 	choice         podChoice
 	rankCandidates []balance.Candidate
 	paces          []float64 // of the pods that comparePacesLocked compares
@@ -62,12 +47,10 @@ func New(o Options) *Pool {
 	}
 	p := &Pool{
 		options:  o,
-		metrics:  newMetrics(o.Registry),
-		changed:  make(chan struct{}, 1),
-		loaded:   make(chan struct{}, 1),
-		pods:     map[core.PodID]*pod{},
-		models:   map[core.ModelName]*model{},
-		removed:  map[core.ModelName]*model{},
+		events:   newEvents(&o),
+		pods:     podSet{byID: map[core.PodID]*pod{}},
+		models:   modelSet{byName: map[core.ModelName]*model{}, removed: map[core.ModelName]*model{}},
+		prompts:  promptIndex{index: o.Prefixes},
 		reserves: reserves{byModel: map[core.ModelName]*reserve{}},
 		rng:      rand.New(rand.NewPCG(o.Seed, 0)),
 	}
@@ -80,10 +63,7 @@ func New(o Options) *Pool {
 // Changed returns a channel that signals when a pod is added or removed, or
 // changes state or slots. Signals are coalesced and meant for a single
 // receiver.
-func (p *Pool) Changed() <-chan struct{} { return p.changed }
-
-// notify signals the channel of [Pool.Changed] without blocking, so that the caller publishes a new status.
-func (p *Pool) notify() { wakeup.Notify(p.changed) }
+func (p *Pool) Changed() <-chan struct{} { return p.events.changed }
 
 // SetPods replaces the pod set. A new pod, or a known ID at a new address, gets no requests until [Pool.SetChecks]
 // marks it ready. Terminating and removed pods drain until their leases end. A model stays known after its last pod is
@@ -93,11 +73,11 @@ func (p *Pool) SetPods(now time.Time, pods []core.Pod) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	changed := false
-	old := p.pods
-	p.pods = make(map[core.PodID]*pod, len(pods))
-	p.holders = make(map[prefix.Holder]*pod, len(pods))
+	old := p.pods.byID
+	p.pods.byID = make(map[core.PodID]*pod, len(pods))
+	p.pods.byHolder = make(map[prefix.Holder]*pod, len(pods))
 	for _, spec := range pods {
-		if p.pods[spec.ID] != nil {
+		if p.pods.byID[spec.ID] != nil {
 			continue // duplicate ID, which discovery rejects; keep the first
 		}
 		known := old[spec.ID]
@@ -106,78 +86,60 @@ func (p *Pool) SetPods(now time.Time, pods []core.Pod) {
 		} else {
 			known = p.restoreOrCreateLocked(spec)
 		}
-		p.pods[spec.ID] = known
-		p.holders[prefix.HolderOf(string(spec.ID))] = known
+		p.pods.byID[spec.ID] = known
+		p.pods.byHolder[prefix.HolderOf(string(spec.ID))] = known
 		changed = known.update(now, spec, &p.options, p.modelLocked) || changed
 	}
 	for _, gone := range old {
 		gone.unlist()
-		p.leaving = append(p.leaving, gone)
+		p.pods.leaving = append(p.pods.leaving, gone)
 		changed = true
 	}
 	p.applySavedLocked(now)
-	p.crowded = nil
-	for _, current := range p.pods {
+	p.pods.crowded = nil
+	for _, current := range p.pods.byID {
 		current.sweep()
 		if current.isCrowded() {
-			p.crowded = append(p.crowded, current)
+			p.pods.crowded = append(p.pods.crowded, current)
 		}
 	}
-	p.sweepLocked()
-	for _, m := range p.models {
-		changed = p.readmitExcessLocked(now, m) || changed
+	p.pods.sweep()
+	for _, m := range p.models.byName {
+		changed = m.readmitExcess(now, &p.options) || changed
 		m.noteReady()
-		p.wakeModelLocked(m)
+		p.models.wake(m)
 	}
-	p.settleLocked(now, false)
+	p.pods.settle(now, false)
 	if changed {
-		p.notify()
+		p.events.statusChanged()
 	}
 }
 
 // restoreOrCreateLocked reuses a removed pod that matches spec, so that its
 // in-flight requests still count, or else creates a pod.
 func (p *Pool) restoreOrCreateLocked(spec core.Pod) *pod {
-	for i, left := range p.leaving {
+	for i, left := range p.pods.leaving {
 		if left.spec.ID == spec.ID && left.spec.SameServer(&spec) {
-			p.leaving = append(p.leaving[:i], p.leaving[i+1:]...)
+			p.pods.leaving = append(p.pods.leaving[:i], p.pods.leaving[i+1:]...)
 			return left
 		}
 	}
 	return &pod{draw: p.rng.Uint32(), byModel: map[core.ModelName]*backend{}}
 }
 
-// sweepLocked deletes removed pods that have finished draining.
-func (p *Pool) sweepLocked() {
-	p.leaving = slices.DeleteFunc(p.leaving, func(left *pod) bool { return !left.sweep() })
-}
-
-// backendLocked returns the backend for a currently discovered pod and model,
-// or nil.
-func (p *Pool) backendLocked(id core.PodID, name core.ModelName) *backend {
-	current := p.pods[id]
-	if current == nil {
-		return nil
-	}
-	if b := current.backend(name); b != nil && b.discovery.listed {
-		return b
-	}
-	return nil
-}
-
 // modelLocked returns the state of the named model, and registers the model if it is not known.
 func (p *Pool) modelLocked(name core.ModelName) *model {
-	m := p.models[name]
+	m := p.models.byName[name]
 	if m == nil {
-		m = p.removed[name]
+		m = p.models.removed[name]
 		if m == nil {
 			m = &model{name: name, selector: p.options.Selector(name), ledger: ledger{model: conversations.NameOf(name)}}
 			p.reserves.byModel[name] = &reserve{}
 		}
-		delete(p.removed, name)
-		p.models[name] = m
-		p.sorted = nil
-		p.wakeModelLocked(m)
+		delete(p.models.removed, name)
+		p.models.byName[name] = m
+		p.models.sorted = nil
+		p.models.wake(m)
 	}
 	return m
 }
@@ -187,37 +149,29 @@ func (p *Pool) AddModel(name core.ModelName, selector balance.Selector) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.modelLocked(name).selector = selector
-	p.notify()
+	p.events.statusChanged()
 }
 
 // RemoveModel unregisters a model, unless a current pod still lists it. Requests in flight finish
 // normally.
 func (p *Pool) RemoveModel(name core.ModelName) {
 	p.mu.Lock()
-	if m := p.models[name]; m != nil && !slices.ContainsFunc(m.backends, func(b *backend) bool { return b.discovery.listed }) {
-		delete(p.models, name)
-		p.removed[name] = m
-		p.sorted = nil
-		p.awake = slices.DeleteFunc(p.awake, func(other *model) bool { return other == m })
+	if m := p.models.byName[name]; m != nil && !slices.ContainsFunc(m.backends, func(b *backend) bool { return b.discovery.listed }) {
+		delete(p.models.byName, name)
+		p.models.removed[name] = m
+		p.models.sorted = nil
+		p.models.awake = slices.DeleteFunc(p.models.awake, func(other *model) bool { return other == m })
 		m.awake = false
-		p.notify()
+		p.events.statusChanged()
 	}
-	for gone, m := range p.removed {
+	for gone, m := range p.models.removed {
 		if len(m.backends) == 0 {
-			delete(p.removed, gone)
+			delete(p.models.removed, gone)
 			delete(p.reserves.byModel, gone)
 		}
 	}
 	p.mu.Unlock()
 	p.notifyFree(name)
-}
-
-// sortedModelsLocked returns the models in order of their names. The result must not be modified.
-func (p *Pool) sortedModelsLocked() []*model {
-	if p.sorted == nil {
-		p.sorted = slices.SortedFunc(maps.Values(p.models), func(a, b *model) int { return cmp.Compare(a.name, b.name) })
-	}
-	return p.sorted
 }
 
 const (
@@ -269,8 +223,8 @@ func (p *Pool) tickLocked(now time.Time) {
 	passed, compare, all := p.ticks.begin(now)
 	p.forgetLocked(func(x *peer) bool { return now.Sub(x.at) >= goneAfter })
 	changed := false
-	p.settleLocked(now, all)
-	for _, m := range p.dueLocked(all) {
+	p.pods.settle(now, all)
+	for _, m := range p.models.due(all) {
 		if compare {
 			m.refreshSlots(now, &p.options)
 		}
@@ -283,7 +237,7 @@ func (p *Pool) tickLocked(now time.Time) {
 			changed = changed || b.state() != old
 		}
 		changed = m.divideWorkers(now, &p.options) || changed
-		p.tickHealthLocked(now, m, passed)
+		m.tickHealth(now, passed, &p.events)
 		m.noteBusy(now)
 		if compare {
 			changed = p.comparePacesLocked(now, m) || changed
@@ -291,9 +245,9 @@ func (p *Pool) tickLocked(now time.Time) {
 			m.speed.update(now)
 		}
 	}
-	p.listAwakeLocked(p.dueLocked(all))
+	p.models.listAwake(p.models.due(all))
 	if changed {
-		p.notify()
+		p.events.statusChanged()
 	}
 }
 
@@ -312,7 +266,7 @@ func (p *Pool) notifyAllFree() {
 		return
 	}
 	p.mu.Lock()
-	models := p.sortedModelsLocked() // the order keeps simulations deterministic
+	models := p.models.inOrder() // the order keeps simulations deterministic
 	p.mu.Unlock()
 	for _, m := range models {
 		p.options.OnFree(m.name)
@@ -322,8 +276,8 @@ func (p *Pool) notifyAllFree() {
 // notifyAwakeFree calls OnFree for the awake models, which are the only ones that may have requests waiting (see groups.go).
 func (p *Pool) notifyAwakeFree() {
 	p.mu.Lock()
-	names := make([]core.ModelName, len(p.awake))
-	for i, m := range p.awake {
+	names := make([]core.ModelName, len(p.models.awake))
+	for i, m := range p.models.awake {
 		names[i] = m.name
 	}
 	p.mu.Unlock()

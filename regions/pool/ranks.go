@@ -49,7 +49,7 @@ type rank struct {
 func (p *Pool) SetRanks(now time.Time, id core.PodID, loads []capacity.Load) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	server := p.pods[id]
+	server := p.pods.byID[id]
 	if server == nil {
 		return
 	}
@@ -128,7 +128,7 @@ func (p *Pool) chooseRankLocked(now time.Time, b *backend, req *core.Query, serv
 	for _, r := range rs.all {
 		r.match = prefix.Match{}
 		if b.cache.match.Whole.Bytes > 0 && len(req.Prefix) > 0 {
-			r.match = prefix.Within(now.Sub(b.cache.emptied), p.options.Prefixes.Find(now, r.holder, &req.Request))
+			r.match = prefix.Within(now.Sub(b.cache.emptied), p.prompts.index.Find(now, r.holder, &req.Request))
 		}
 		longest = max(longest, r.match.Whole.Bytes)
 	}
@@ -202,7 +202,7 @@ func (l *Lease) occupyRank(now time.Time, r *rank, req *core.Query) {
 	r.lastClaim = l.pool.claims
 	if l.prompt.forecast != nil {
 		l.prompt.forecast.Match = r.match
-		l.pool.options.Prefixes.Add(now, r.holder, &req.Request)
+		l.pool.prompts.index.Add(now, r.holder, &req.Request)
 		r.recent.Add(now, r.match, prefix.Bytes(len(req.Prefix)))
 	}
 }

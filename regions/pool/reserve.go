@@ -100,19 +100,19 @@ func (rs *reserves) restrains(now time.Time, req *core.Query) bool {
 	return now.Before(r.until) || now.Before(r.peerUntil)
 }
 
-// isReservedLocked reports whether b's remaining free slots are reserved for higher priorities, so that req may not take
+// isReserved reports whether b's remaining free slots are reserved for higher priorities, so that req may not take
 // one. If this agent has no request of low priority running for the model, req may take any slot, so that a batch job never
 // starves.
-func (p *Pool) isReservedLocked(now time.Time, b *backend, req *core.Query) bool {
-	if !p.reserves.restrains(now, req) {
+func (rs *reserves) isReserved(now time.Time, b *backend, req *core.Query, o *Options) bool {
+	if !rs.restrains(now, req) {
 		return false
 	}
-	r := p.reserves.byModel[req.Model]
-	return r.lowInFlight > 0 && b.expectedLoad(now) >= p.lowLimitLocked(now, b)
+	r := rs.byModel[req.Model]
+	return r.lowInFlight > 0 && b.expectedLoad(now) >= rs.lowLimit(now, b, o)
 }
 
-// lowLimitLocked returns the load at which b gets no more requests of low priority.
-func (p *Pool) lowLimitLocked(now time.Time, b *backend) int {
-	given, _ := b.given(now, &p.options)
-	return max(1, b.size.estimator.Share(now, given, b.size.Size, p.reserves.share())*b.open()/b.size.Slots)
+// lowLimit returns the load at which b gets no more requests of low priority.
+func (rs *reserves) lowLimit(now time.Time, b *backend, o *Options) int {
+	given, _ := b.given(now, o)
+	return max(1, b.size.estimator.Share(now, given, b.size.Size, rs.share())*b.open()/b.size.Slots)
 }

@@ -57,7 +57,7 @@ func TestRestingChangesNoSum(t *testing.T) {
 		default:
 			p.Tick(now)
 		}
-		pod := p.pods["p"]
+		pod := p.pods.byID["p"]
 		s := pod.backend(nthModel(rng.IntN(models)))
 		if len(slices.Collect(pod.groups.eachAwake)) < models/2 {
 			rested++
@@ -68,9 +68,9 @@ func TestRestingChangesNoSum(t *testing.T) {
 			if want, _ := s.candidate(now, s.open()); got.InFlight != want.InFlight || got.Slots != want.Slots {
 				t.Fatalf("step %d: %d requests in %v slots, want %d in %v", step, got.InFlight, got.Slots, want.InFlight, want.Slots)
 			}
-			p.settleLocked(now, false)
-			for _, m := range p.models {
-				p.wakeModelLocked(m)
+			p.pods.settle(now, false)
+			for _, m := range p.models.byName {
+				p.models.wake(m)
 			}
 		}
 	}
@@ -95,9 +95,9 @@ func TestRequestVisitsOnlyModelsInUse(t *testing.T) {
 	p.Tick(now.Add(time.Second))
 	freed = nil
 	first.Done(now.Add(time.Second), core.Outcome{End: core.EndServed})
-	awake := len(slices.Collect(p.pods["p"].groups.eachAwake))
-	if !slices.Equal(freed, []core.ModelName{"m2", "m1"}) || len(p.awake) != 2 || awake != 2 {
-		t.Errorf("freed %v, with %d models and %d backends awake", freed, len(p.awake), awake)
+	awake := len(slices.Collect(p.pods.byID["p"].groups.eachAwake))
+	if !slices.Equal(freed, []core.ModelName{"m2", "m1"}) || len(p.models.awake) != 2 || awake != 2 {
+		t.Errorf("freed %v, with %d models and %d backends awake", freed, len(p.models.awake), awake)
 	}
 	if got := p.ModelsInUse("p"); !slices.Equal(got, []core.ModelName{"m1"}) {
 		t.Errorf("in use: %v", got)

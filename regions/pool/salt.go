@@ -17,7 +17,7 @@ func (l *Lease) SaltChecks() *saltcheck.Checks { return l.prompt.salts }
 func (p *Pool) PodsIgnoringSalt(now time.Time) (found []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, m := range p.models {
+	for _, m := range p.models.byName {
 		for _, b := range m.backends {
 			if !b.discovery.listed {
 				continue

@@ -56,7 +56,7 @@ func (p *Pool) Proofs() []byte {
 func (p *Pool) listProofs() (all []savedProof) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, m := range p.sortedModelsLocked() {
+	for _, m := range p.models.inOrder() {
 		if m.podSize.shown > 0 {
 			all = append(all, savedProof{Model: m.name, Running: int(m.podSize.shown / core.Slots(1)), Full: true})
 		}
@@ -72,7 +72,7 @@ func (p *Pool) listProofs() (all []savedProof) {
 func (p *Pool) listCaches() (all []savedCache) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, m := range p.sortedModelsLocked() {
+	for _, m := range p.models.inOrder() {
 		for _, size := range m.caches.sizes {
 			if size.Proven > 0 || size.Limit > 0 {
 				all = append(all, savedCache{m.name, size.Shown})
@@ -111,18 +111,18 @@ func (p *Pool) RestoreProofs(data []byte) error {
 
 func (p *Pool) applySavedLocked(now time.Time) {
 	p.saved.Caches = slices.DeleteFunc(p.saved.Caches, func(saved savedCache) (applied bool) {
-		m := p.models[saved.Model]
+		m := p.models.byName[saved.Model]
 		if m != nil {
 			m.caches.sizeFor(saved.Reported).Shown = saved.Shown
 		}
 		return m != nil
 	})
 	p.saved.Proofs = slices.DeleteFunc(p.saved.Proofs, func(saved savedProof) (applied bool) {
-		if m := p.models[saved.Model]; m != nil && saved.Pod == "" {
+		if m := p.models.byName[saved.Model]; m != nil && saved.Pod == "" {
 			m.podSize.restore(core.Slots(saved.Running))
 			return true
 		}
-		b := p.backendLocked(saved.Pod, saved.Model)
+		b := p.pods.backend(saved.Pod, saved.Model)
 		if b != nil {
 			of := core.Fingerprint{Version: saved.Version, ConfigHash: saved.Config}
 			b.size.restore(now, capacity.Proof{Running: saved.Running, Full: saved.Full}, of)
@@ -147,7 +147,7 @@ type PodCache struct {
 func (p *Pool) PodCaches() (caches []PodCache) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, m := range p.sortedModelsLocked() {
+	for _, m := range p.models.inOrder() {
 		for _, b := range m.backends {
 			caches = append(caches, PodCache{ID: b.cacheID(), Fingerprint: b.facts.Fingerprint, Emptied: b.cache.emptied})
 		}
@@ -166,7 +166,7 @@ func (p *Pool) AdoptPodCaches(caches []PodCache) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, m := range p.sortedModelsLocked() {
+	for _, m := range p.models.inOrder() {
 		for _, b := range m.backends {
 			if c, ok := byID[b.cacheID()]; ok && !b.hasLostCache(c.Fingerprint) {
 				b.cache.emptied = c.Emptied
@@ -180,7 +180,7 @@ func (p *Pool) AdoptPodCaches(caches []PodCache) {
 func (p *Pool) AllConversations(now time.Time) (report []byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, m := range p.sortedModelsLocked() {
+	for _, m := range p.models.inOrder() {
 		report = m.ledger.AppendSnapshot(report, now, m.ledger.model)
 	}
 	return report

@@ -132,13 +132,13 @@ func (b *backend) parallel() int {
 	}
 }
 
-// mayQueueLocked reports whether b's pod, which holds inFlight requests, may be sent req although req will have to wait
+// mayQueue reports whether b's pod, which holds inFlight requests, may be sent req although req will have to wait
 // inside it. It may not if that would exceed the operator's maximum, a limit learned from the pod's refusals or a shared
 // context, or during the pause after a refusal.
-func (p *Pool) mayQueueLocked(now time.Time, b *backend, req *core.Query, inFlight int) bool {
-	given, _ := b.given(now, &p.options)
+func (b *backend) mayQueue(now time.Time, req *core.Query, inFlight int, o *Options) bool {
+	given, _ := b.given(now, o)
 	limit := b.size.estimator.Refusals.Slots(cmp.Or(given.Configured, math.MaxInt))
-	return inFlight < limit && !b.refusals.isPaused(now) && p.hasContextForLocked(now, b, req)
+	return inFlight < limit && !b.refusals.isPaused(now) && b.hasContextFor(now, req, o)
 }
 
 // mayBeFull reports whether the pod's requests may take all its real slots although b.size.Slots says otherwise. That is
@@ -293,13 +293,13 @@ func (b *backend) checkGauges(now time.Time, f *core.Facts, streams capacity.Loa
 	}
 }
 
-// holdLocked records that a request must wait in the gateway for the pods in choice.full, which may raise their limits.
-func (p *Pool) holdLocked(now time.Time, choice *podChoice, m *model, req *core.Query) {
+// hold records that a request must wait in the gateway for the pods in choice.full, which may raise their limits.
+func (choice *podChoice) hold(now time.Time, m *model, req *core.Query, o *Options) {
 	if !m.traffic.hold(now) {
 		return
 	}
 	for _, b := range choice.full {
-		b.hold(now, req.NoText, &p.options)
+		b.hold(now, req.NoText, o)
 	}
 }
 
@@ -363,7 +363,7 @@ func (l *Lease) mayBeQueued() bool {
 func (p *Pool) EstimatedSlots(id core.PodID, name core.ModelName) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if b := p.backendLocked(id, name); b != nil && b.size.isEstimated() {
+	if b := p.pods.backend(id, name); b != nil && b.size.isEstimated() {
 		return b.size.Slots
 	}
 	return 0

@@ -62,7 +62,7 @@ func newSpeedSample(w workSample, overhead, crowding float64) speedSample {
 func (p *Pool) Speed(name core.ModelName) core.Speed {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if m := p.models[name]; m != nil {
+	if m := p.models.byName[name]; m != nil {
 		return m.speed.whole.status()
 	}
 	return core.Speed{}

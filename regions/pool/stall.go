@@ -120,9 +120,9 @@ func (s *modelStalls) updateSilent() (changed bool) {
 	return s.silent != was
 }
 
-// countStallsLocked updates the silence of each of m's pods, and counts those in rotation that are stalled. It reports whether
+// countStalls updates the silence of each of m's pods, and counts those in rotation that are stalled. It reports whether
 // any of those is failing. passed is the time since the previous tick.
-func (p *Pool) countStallsLocked(now time.Time, m *model, passed time.Duration) (failing bool) {
+func (m *model) countStalls(now time.Time, passed time.Duration, ev *events) (failing bool) {
 	s := &m.health.stalls
 	s.stalledPods = 0
 	s.takingPods = 0
@@ -130,7 +130,7 @@ func (p *Pool) countStallsLocked(now time.Time, m *model, passed time.Duration) 
 		wasFailing := b.stall.failing
 		b.watchProgress(now, passed)
 		if b.stall.failing != wasFailing {
-			p.notify()
+			ev.statusChanged()
 		}
 		if b.state().Takes() {
 			s.takingPods++
@@ -252,11 +252,11 @@ func (b *backend) seemsHung(now time.Time, c Canary) bool {
 	}
 }
 
-// checkHungLocked marks b as hung if it seems so, now that the canary c has timed out.
-func (p *Pool) checkHungLocked(now time.Time, b *backend, c Canary) {
+// checkHung marks b as hung if it seems so, now that the canary c has timed out.
+func (b *backend) checkHung(now time.Time, c Canary, ev *events) {
 	if !b.stall.hung && b.seemsHung(now, c) {
 		b.stall.hung = true
-		p.notify()
+		ev.statusChanged()
 	}
 }
 
@@ -268,7 +268,7 @@ func (st *stall) isSilent() bool { return st.stalled || st.silent >= suspectSile
 func (p *Pool) SilentPods(name core.ModelName) []core.PodID {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	m := p.models[name]
+	m := p.models.byName[name]
 	if m == nil {
 		return nil
 	}
@@ -359,15 +359,15 @@ func (b *backend) explainsSilence(now time.Time) bool {
 	return fullOfUnstreamed || now.Before(b.stall.readingUntil)
 }
 
-// markStalledLocked records that the pod has probably stalled.
-func (p *Pool) markStalledLocked(now time.Time, b *backend) {
+// markStalled records that the pod has probably stalled.
+func (b *backend) markStalled(now time.Time, ev *events) {
 	if b.stall.stalled {
 		return
 	}
 	b.stall.stalled = true
 	b.stall.stalledAt = now
 	b.model.health.stalls.recordStall(now)
-	p.notify()
+	ev.statusChanged()
 }
 
 // RespondedRecently reports whether any pod has begun a response for the named model in the last few seconds. If none has, a
@@ -375,6 +375,6 @@ func (p *Pool) markStalledLocked(now time.Time, b *backend) {
 func (p *Pool) RespondedRecently(now time.Time, name core.ModelName) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	m := p.models[name]
+	m := p.models.byName[name]
 	return m != nil && now.Sub(m.health.stalls.lastStart) < suspectSilence
 }

@@ -21,11 +21,11 @@ func (p *Pool) Models(now time.Time, queued map[core.ModelName]int) []core.Model
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.tickLocked(now)
-	out := make([]core.ModelStatus, 0, len(p.models))
-	for _, m := range p.sortedModelsLocked() {
+	out := make([]core.ModelStatus, 0, len(p.models.byName))
+	for _, m := range p.models.inOrder() {
 		m.divideWorkers(now, &p.options) // a frontend may have left since the last tick
 		status := m.status(now, max(0, queued[m.name]), &p.options)
-		p.ledgerLocked(now, m).Describe(&status)
+		m.currentLedger(now, &p.events, &p.options).Describe(&status)
 		status.Failing = m.health.withheld(now)
 		status.Crashed = m.hasCrashed(now, status.Pods)
 		status.Speed, status.StartSpeed = m.speed.whole.status(), m.speed.start.status()
@@ -165,14 +165,14 @@ type PodInfo struct {
 func (p *Pool) HasModel(name core.ModelName) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.models[name] != nil
+	return p.models.byName[name] != nil
 }
 
 // HasPodInRotation reports whether any pod takes requests for a model, busy or not.
 func (p *Pool) HasPodInRotation(name core.ModelName) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	m := p.models[name]
+	m := p.models.byName[name]
 	return m != nil && slices.ContainsFunc(m.backends, func(b *backend) bool { return b.open() > 0 })
 }
 
@@ -181,13 +181,13 @@ func (p *Pool) HasPodInRotation(name core.ModelName) bool {
 func (p *Pool) Pods() []PodInfo {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	out := slices.Grow([]PodInfo(nil), max(len(p.pods), len(p.models)))
-	for _, m := range p.sortedModelsLocked() {
+	out := slices.Grow([]PodInfo(nil), max(len(p.pods.byID), len(p.models.byName)))
+	for _, m := range p.models.inOrder() {
 		for _, b := range m.backends {
 			out = append(out, b.info(p.ticks.last, &p.options))
 		}
 	}
-	if len(p.models) > 1 && len(p.pods)+len(p.leaving) > 1 { // models are in order, and so are the backends of each
+	if len(p.models.byName) > 1 && len(p.pods.byID)+len(p.pods.leaving) > 1 { // models are in order, and so are the backends of each
 		slices.SortStableFunc(out, func(x, y PodInfo) int { return compareBackends(x.ID, y.ID, x.Model, y.Model) })
 	}
 	return out
@@ -197,7 +197,7 @@ func (p *Pool) Pods() []PodInfo {
 func (p *Pool) Pod(id core.PodID, name core.ModelName) (_ PodInfo, known bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	b := p.backendLocked(id, name)
+	b := p.pods.backend(id, name)
 	if b == nil {
 		return PodInfo{}, false
 	}
@@ -238,12 +238,12 @@ func (p *Pool) SubsetStatus(name core.ModelName, pods []core.PodID) core.ModelSt
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	part := model{name: name}
-	if m := p.models[name]; m != nil {
+	if m := p.models.byName[name]; m != nil {
 		part = *m
 	}
 	part.backends = nil
 	if len(pods) > 0 {
-		part.backends = p.allowedLocked(&part, pods)
+		part.backends = p.pods.allowed(&part, pods)
 	}
 	return part.status(p.ticks.last, 0, &p.options)
 }

@@ -118,7 +118,7 @@ func (l *Lease) startStream(now time.Time, ttft time.Duration) {
 	if !b.streams.endPrefill(l) {
 		return
 	}
-	l.pool.notifyLoaded()
+	l.pool.events.loadChanged()
 	if b.streams.start(l) {
 		b.stall.recordRead(l.arrival.at)
 	}

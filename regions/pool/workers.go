@@ -56,7 +56,7 @@ func (p *Pool) SetWorkers(id core.PodID, byModel map[core.ModelName]engine.Worke
 func (p *Pool) setWorkers(id core.PodID, byModel map[core.ModelName]engine.Workers) (changed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	current := p.pods[id]
+	current := p.pods.byID[id]
 	if current == nil {
 		return false
 	}
@@ -66,7 +66,7 @@ func (p *Pool) setWorkers(id core.PodID, byModel map[core.ModelName]engine.Worke
 		if last == nil && !counted || last != nil && counted && reflect.DeepEqual(last.Workers, next) {
 			continue
 		}
-		p.wakeLocked(b)
+		p.models.wakeBackend(b)
 		if last == nil || last.Count != next.Count {
 			b.forgetSize()
 		}
@@ -84,7 +84,7 @@ func (p *Pool) setWorkers(id core.PodID, byModel map[core.ModelName]engine.Worke
 		changed = true
 	}
 	if changed {
-		p.notify()
+		p.events.statusChanged()
 	}
 	return changed
 }
