@@ -56,7 +56,7 @@ func (p *planner) idleFlow(s *Service) flow {
 	for _, have := range s.Supply {
 		idle.Supply = append(idle.Supply, Supply{
 			Tier: have.Tier, Capacity: have.Capacity, Failing: have.Failing, Aside: have.Aside, stillServes: have.stillServes,
-			pooled: have.pooled, anchor: have.anchor, pods: have.pods, hasLearnedSlots: have.hasLearnedSlots,
+			pooled: have.pooled, stickyShare: have.stickyShare, pods: have.pods, hasLearnedSlots: have.hasLearnedSlots,
 		})
 	}
 	f := p.flow(&idle, s.best(), nil)
@@ -82,13 +82,13 @@ func (p *planner) apexSupply(t *Table) []Supply {
 				failing, aside = append(failing, have.Failing), append(aside, have.Aside)
 				all.hasTroubledModel = all.hasTroubledModel || !have.untroubled()
 				all.pooled = all.pooled || have.pooled
-				all.anchor = max(all.anchor, have.anchor)
+				all.stickyShare = max(all.stickyShare, have.stickyShare)
 				all.usesCaches = all.usesCaches || have.usesCaches
 				all.conversing = append(all.conversing, have.conversing...)
 			}
 		}
 		if all.hasTroubledModel {
-			all.anchor = 0
+			all.stickyShare = 0
 		}
 		if len(failing) > 0 {
 			all.Failing, all.Aside = slices.Min(failing), slices.Min(aside)

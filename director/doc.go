@@ -25,7 +25,7 @@
 // # Subpackages
 //
 //   - Daemon: node (start at planloop.go; config reload is in reload.go), redirect, adminapi, acme, journal.
-//   - Planning: mind (controller), market (min-cost flow solver), policy.
-//   - Inputs: census (client statistics), geo, latency, credit (trusted capacity).
+//   - Planning: controller, mincostflow (its solver), policy.
+//   - Inputs: clientstats, geo, latency, capacitycap.
 //   - Change safety: canary (config impact), preflight (override impact), today (shadow comparison).
 package director

@@ -156,8 +156,8 @@ func Explain(t *Table, model core.ModelName, client core.Client) (Explanation, b
 	}
 	d, s, r := drawn.decision(t, model), drawn.service, drawn.row
 	e := Explanation{Decision: d, Bucket: Bucket(model, client.Unit), Shares: map[core.RegionID]int{}, Supply: map[core.RegionID]Supply{}}
-	isAnchored := s.Supply[drawn.first].anchor == core.Whole && s.Supply[drawn.first].keepsClients()
-	e.Stays = drawn.pinApplied || s.pinned >= 0 || t.Orders.Frozen() != nil || isAnchored
+	isSticky := s.Supply[drawn.first].stickyShare == core.Whole && s.Supply[drawn.first].keepsClients()
+	e.Stays = drawn.pinApplied || s.pinned >= 0 || t.Orders.Frozen() != nil || isSticky
 	if e.Turns = client.Turn > 0 && r.turns != nil && !d.Wide && !drawn.isHeld; e.Turns { // a client pin sets Wide, and its answers do not rotate
 		e.Bucket = TurnBucket(model, client.Unit, client.Turn)
 	}

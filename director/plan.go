@@ -166,7 +166,7 @@ func (p *planner) supplyOf(i int, m core.ModelName) Supply {
 		Aside: crashes.aside(p.now, p.in.Hold), Crashes: crashes.Count,
 		status: ms, pods: int64(ms.Pods.Taking()), hasLearnedSlots: ms.SlotsSource == core.SlotsLearned,
 		backlog:     ms.LowQueued > 0,
-		usesCaches:  ms.Anchor > 0 || ms.CacheHits > ms.CacheQueries/2,
+		usesCaches:  ms.StickyShare > 0 || ms.CacheHits > ms.CacheQueries/2,
 		stillServes: v.State == Draining && v.Confidence > 0 && ms.Pods.Taking() > 0,
 	}
 }

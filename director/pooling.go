@@ -36,7 +36,7 @@ func (p *planner) markPooled(m core.ModelName, supply []Supply) {
 		if !p.isSound(i, have) {
 			continue
 		}
-		have.seeksHelp = have.status.Portable
+		have.seeksHelp = have.status.CanForward
 		if have.helps = !have.isSlow(supply); have.helps {
 			have.conversing = have.status.Conversing.All()
 			helpers = append(helpers, have)
@@ -49,8 +49,8 @@ func (p *planner) markPooled(m core.ModelName, supply []Supply) {
 			continue
 		}
 		evenLoad := core.MilliSlots(mulDiv(int64(load), have.pods, pods))
-		have.anchor = have.status.Anchor
-		if have.anchor == core.Whole {
+		have.stickyShare = have.status.StickyShare
+		if have.stickyShare == core.Whole {
 			have.conversing = nil // all stay
 		}
 		have.Slowdown = 0
@@ -72,7 +72,7 @@ func (s *Supply) isSlow(all []Supply) bool {
 
 // forwarded returns the most load that the plan leaves to a region's gateways to forward, if its own capacity is as given.
 func (s *Supply) forwarded(capacity microSlots) microSlots {
-	return microSlots(mulDiv(int64(capacity), int64(s.anchor), int64(max(1, core.Whole-s.anchor))))
+	return microSlots(mulDiv(int64(capacity), int64(s.stickyShare), int64(max(1, core.Whole-s.stickyShare))))
 }
 
 // MostKept returns the load beyond which clients leave a region.
@@ -107,15 +107,15 @@ func (p *planner) isSound(region int, have *Supply) bool {
 // steadyShares returns the proportions in which equally near regions divide a cell, or nil unless all usable regions are pooled
 // and one has an anchor. Unlike capacity after shedding, and unlike learned slots, they do not change with the load.
 func steadyShares(supply []Supply, usable []bool) []int64 {
-	var anyAnchored, anyLearned bool
+	var anySticky, anyLearned bool
 	for i := range supply {
 		if usable[i] && !supply[i].pooled {
 			return nil
 		}
-		anyAnchored = anyAnchored || usable[i] && supply[i].anchor > 0
+		anySticky = anySticky || usable[i] && supply[i].stickyShare > 0
 		anyLearned = anyLearned || usable[i] && supply[i].hasLearnedSlots
 	}
-	if !anyAnchored {
+	if !anySticky {
 		return nil
 	}
 	shares := make([]int64, len(supply))

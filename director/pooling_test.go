@@ -13,7 +13,7 @@ import (
 
 func portable(slots int, inFlight, queued uint32) core.ModelStatus {
 	m := model("llama", slots, inFlight, queued)
-	m.Portable, m.Anchor, m.Residence = true, core.Whole, 8_000_000
+	m.CanForward, m.StickyShare, m.Residence = true, core.Whole, 8_000_000
 	return m
 }
 
@@ -28,7 +28,7 @@ func llamaIn(w *world, id core.RegionID) *core.ModelStatus { return w.status(id)
 
 func helpers(w *world, t *Table, source core.RegionID) (ids string) {
 	for _, to := range SpillRows(t, w.in.Latency, source)[0].Targets {
-		if to.Helps {
+		if to.IsHelper {
 			ids += string(to.Region)
 		}
 	}
@@ -49,14 +49,14 @@ func TestConversingClientsStayWhileTheirRegionHasHelpers(t *testing.T) {
 		helpers string // of region a. DNS moves its clients if it has none, or is slow
 	}{
 		"gateways do":              {func(*world) {}, "bc"},
-		"a has other requests":     {func(w *world) { llamaIn(w, "a").Portable = false }, ""},
-		"c is not portable":        {func(w *world) { llamaIn(w, "c").Portable = false }, "bc"},
+		"a has other requests":     {func(w *world) { llamaIn(w, "a").CanForward = false }, ""},
+		"c is not portable":        {func(w *world) { llamaIn(w, "c").CanForward = false }, "bc"},
 		"b and c are recovering":   {func(w *world) { llamaIn(w, "b").Failing, llamaIn(w, "c").Failing = 300, 300 }, ""},
 		"c is slow":                {func(w *world) { slow(w, "c") }, "b"},
 		"c is recovering":          {func(w *world) { llamaIn(w, "c").Failing = 300 }, "b"},
 		"a is recovering":          {func(w *world) { llamaIn(w, "a").Failing = 300 }, ""},
 		"a has cache misses":       {slowTokens, "bc"},
-		"a is slow without caches": {func(w *world) { slowTokens(w); llamaIn(w, "a").Anchor = 0 }, "bc"},
+		"a is slow without caches": {func(w *world) { slowTokens(w); llamaIn(w, "a").StickyShare = 0 }, "bc"},
 		"a is slow":                {func(w *world) { slow(w, "a") }, "bc"},
 		"a is slow, and has few samples": {func(w *world) {
 			slow(w, "a")
@@ -87,7 +87,7 @@ func TestConversingClientsStayWhileTheirRegionHasHelpers(t *testing.T) {
 
 func TestClientsWithoutConversationsLeaveAFullRegion(t *testing.T) {
 	w := skewedWorld()
-	llamaIn(w, "a").Anchor = 0
+	llamaIn(w, "a").StickyShare = 0
 	table := w.plan(epoch.Add(wellHeard))
 	if kept, got := share(table, "llama", 0, "a"), helpers(w, table, "a"); kept > 150 || got != "bc" {
 		t.Errorf("a keeps %d of 256 shares, and has the helpers %q", kept, got)
@@ -95,9 +95,9 @@ func TestClientsWithoutConversationsLeaveAFullRegion(t *testing.T) {
 }
 
 func TestAnchorKeepsAShareOfTheExcess(t *testing.T) {
-	kept := func(anchor core.Permille) int {
+	kept := func(stickyShare core.Permille) int {
 		w := skewedWorld()
-		llamaIn(w, "a").Anchor = anchor
+		llamaIn(w, "a").StickyShare = stickyShare
 		return share(w.plan(epoch.Add(wellHeard)), "llama", 0, "a")
 	}
 	if none, few, more, most := kept(0), kept(100), kept(400), kept(800); few <= none || few > none+rowEntries/10 || more <= few || more == most || most != rowEntries {
@@ -112,13 +112,13 @@ func TestConversingNetworksStayWhileOthersMove(t *testing.T) {
 		stays  bool
 	}{
 		"a is full":         {func(*world) {}, "a", true},
-		"a cannot forward":  {func(w *world) { llamaIn(w, "a").Portable = false }, "a", true},
+		"a cannot forward":  {func(w *world) { llamaIn(w, "a").CanForward = false }, "a", true},
 		"a is failing":      {func(w *world) { llamaIn(w, "a").Failing = core.Whole }, "a", false},
 		"a is drained":      {func(w *world) { w.orders(override.Override{Do: override.Drain, Region: "a"}) }, "a", false},
 		"c is farther away": {func(*world) {}, "c", false},
 	} {
 		w := skewedWorld()
-		llamaIn(w, "a").Anchor = 0
+		llamaIn(w, "a").StickyShare = 0
 		c.change(w)
 		for n := range len(core.NetworkTags{}) {
 			llamaIn(w, c.holder).Conversing.Add(core.TagOf(client(0, n).Unit.Addr()))
@@ -144,7 +144,7 @@ func TestConversingNetworksStayWhileOthersMove(t *testing.T) {
 
 func TestFloodStaysInItsPooledRegion(t *testing.T) {
 	w := skewedWorld()
-	llamaIn(w, "a").Anchor, llamaIn(w, "a").Queued = 0, 400
+	llamaIn(w, "a").StickyShare, llamaIn(w, "a").Queued = 0, 400
 	if kept := share(w.plan(epoch.Add(wellHeard)), "llama", 0, "a"); kept != rowEntries {
 		t.Errorf("a keeps %d of 256 shares", kept)
 	}
@@ -206,7 +206,7 @@ func TestRowsDescribeTargetsOnlyUnderLoad(t *testing.T) {
 		t.Errorf("got %+v", near)
 	}
 	idle := newWorld().region("a", 0, portable(100, 0, 0)).region("b", 4, portable(100, 0, 0))
-	if to := SpillRows(idle.plan(epoch.Add(wellHeard)), idle.in.Latency, "a")[0].Targets[0]; to.Status != nil || to.RTT != 0 || to.Helps {
+	if to := SpillRows(idle.plan(epoch.Add(wellHeard)), idle.in.Latency, "a")[0].Targets[0]; to.Status != nil || to.RTT != 0 || to.IsHelper {
 		t.Errorf("an idle fleet's row has %+v", to)
 	}
 }

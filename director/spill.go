@@ -56,7 +56,7 @@ func (t *Table) describeTargets(s *Service, from int, rtt []core.Micros, targets
 			continue
 		}
 		targets[i].RTT = rtt[to]
-		targets[i].Helps = s.Supply[from].seeksHelp && s.Supply[to].helps
+		targets[i].IsHelper = s.Supply[from].seeksHelp && s.Supply[to].helps
 		targets[i].Status = &core.ModelStatus{
 			Name: m.Name, Pods: core.PodCounts{Ready: m.Pods.Ready, Warming: m.Pods.Warming},
 			Slots: m.Slots - s.doubtfulSlots(from, to), Failing: m.Failing,

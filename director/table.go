@@ -121,7 +121,7 @@ type Supply struct {
 	// than the others. A sound region helps unless it is slow, and seeks help if its requests are portable.
 	pooled, isBusy   bool
 	helps, seeksHelp bool
-	anchor           core.Permille
+	stickyShare      core.Permille
 	// usesCaches means that the region's clients rely on its caches. conversing is explained in conversing.go.
 	usesCaches bool
 	conversing []core.NetworkTag

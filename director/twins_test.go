@@ -14,9 +14,9 @@ func twinWorld(each core.ModelStatus) *world {
 }
 
 func TestTwinsShareClientsWithoutMovingConversations(t *testing.T) {
-	for _, anchor := range []core.Permille{0, 100} {
+	for _, stickyShare := range []core.Permille{0, 100} {
 		each := model("llama", 100, 5, 0)
-		each.Portable, each.Anchor = true, anchor
+		each.CanForward, each.StickyShare = true, stickyShare
 		table := twinWorld(each).plan(epoch.Add(wellHeard))
 		for _, service := range []core.ModelName{"llama", core.Apex} {
 			got := map[core.RegionID]bool{}
@@ -24,8 +24,8 @@ func TestTwinsShareClientsWithoutMovingConversations(t *testing.T) {
 			for resolver.Turn = 1; resolver.Turn < 50; resolver.Turn++ {
 				got[first(table, service, resolver)] = true
 			}
-			if a := share(table, service, 0, "a"); a != rowEntries/2 || (len(got) == 1) != (anchor > 0) {
-				t.Errorf("%q with an anchor of %d: a has %d of 256 shares, and one resolver gets %v", service, anchor, a, got)
+			if a := share(table, service, 0, "a"); a != rowEntries/2 || (len(got) == 1) != (stickyShare > 0) {
+				t.Errorf("%q with an anchor of %d: a has %d of 256 shares, and one resolver gets %v", service, stickyShare, a, got)
 			}
 		}
 	}

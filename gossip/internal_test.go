@@ -237,7 +237,7 @@ func TestSendQueues(t *testing.T) {
 	release, drops := make(chan struct{}), atomic.Int32{}
 	var sent [][]byte
 	l := &sendQueues{
-		open: map[string]*sendqueue.Lane{}, dropped: func() { drops.Add(1) }, log: slog.New(slog.DiscardHandler),
+		open: map[string]*sendqueue.Queue{}, dropped: func() { drops.Add(1) }, log: slog.New(slog.DiscardHandler),
 		send: func(_ *memberlist.Node, m []byte) error {
 			<-release
 			sent = append(sent, m)

@@ -69,9 +69,9 @@ type Node struct {
 	store      *store
 	rosters    rosterStore
 	rtts       rttCache
-	listener   *sockets.Door
-	operators  *sockets.Door
-	jobs       *sockets.Door // opened by ServeJobs
+	listener   *sockets.Handoff
+	operators  *sockets.Handoff
+	jobs       *sockets.Handoff // opened by ServeJobs
 	own        publisher
 	sendQueues *sendQueues
 	links      *uplink.Hub
@@ -119,12 +119,12 @@ func New(o Options) (*Node, error) {
 		n.epochs = memoryEpochs{}
 	}
 	n.members = newMembers(n.now, n.validCert)
-	n.store.observeAge, n.listener = n.observeAge, sockets.NewDoor()
-	n.operators = sockets.NewDoor()
+	n.store.observeAge, n.listener = n.observeAge, sockets.NewHandoff()
+	n.operators = sockets.NewHandoff()
 	n.operators.Open()
-	n.jobs = sockets.NewDoor()
+	n.jobs = sockets.NewHandoff()
 	n.own.records, n.own.kick = map[recordKey]Record{}, make(chan struct{}, 1)
-	n.sendQueues = &sendQueues{open: map[string]*sendqueue.Lane{}, send: n.sendStream, dropped: n.metrics.dropped.WithLabelValues("stream").Inc, log: n.log}
+	n.sendQueues = &sendQueues{open: map[string]*sendqueue.Queue{}, send: n.sendStream, dropped: n.metrics.dropped.WithLabelValues("stream").Inc, log: n.log}
 	n.links = n.newLinks()
 	n.usage.inbox = make(chan usageMessage, maxUsageInbox)
 	n.broadcasts.queue = relay.New(relay.Limits{Retransmit: retransmitMult, MaxSize: maxBroadcastSize, MaxCount: maxBroadcasts})

@@ -22,7 +22,7 @@ type sendQueues struct {
 	log     *slog.Logger
 
 	mu     sync.Mutex
-	open   map[string]*sendqueue.Lane // by member
+	open   map[string]*sendqueue.Queue // by member
 	closed bool
 	wg     sync.WaitGroup
 }
@@ -46,7 +46,7 @@ func (l *sendQueues) put(to *memberlist.Node, key string, m []byte) {
 	}
 }
 
-func (l *sendQueues) drain(to *memberlist.Node, x *sendqueue.Lane) {
+func (l *sendQueues) drain(to *memberlist.Node, x *sendqueue.Queue) {
 	for {
 		l.mu.Lock()
 		m := x.Take()

@@ -59,11 +59,11 @@ type Map interface {
 	Cell(addr netip.Addr) core.CellID
 }
 
-// Census aggregates the agents' client tables. It does no I/O and reads no clock.
+// Collector aggregates the agents' client tables. It does no I/O and reads no clock.
 //
 // A hundred busy regions report a million networks, mostly unchanged between polls. Keys are therefore mapped to
 // slice indices, each network is located once, and a median RTT is recomputed only when a sample changes.
-type Census struct {
+type Collector struct {
 	agents   map[string]*agent
 	by       Map // nil until the first aggregation
 	networks interner[networkKey, site]
@@ -122,7 +122,7 @@ type networkKey struct {
 	country core.CellID
 }
 
-// block holds one agent's statistics for one network. network and path index the interners of [Census].
+// block holds one agent's statistics for one network. network and path index the interners of [Collector].
 type block struct {
 	network, path uint32
 	// unit is set if the network is a single client prefix (/24 or /48). scout is set if it is also an exploration
@@ -139,16 +139,16 @@ type load struct {
 	requests int64
 }
 
-// New returns an empty Census.
-func New() *Census {
-	return &Census{
+// New returns an empty Collector.
+func New() *Collector {
+	return &Collector{
 		agents: map[string]*agent{}, units: map[core.CellID]int{}, misplaced: map[netip.Prefix]Misplaced{},
 		tracked: map[netip.Prefix]*trackedNetwork{}, closed: map[core.RegionID]time.Time{},
 	}
 }
 
 // Cursor returns the read position in an agent's table.
-func (c *Census) Cursor(name string) clients.Cursor {
+func (c *Collector) Cursor(name string) clients.Cursor {
 	if a := c.agents[name]; a != nil {
 		return a.cursor
 	}
@@ -156,7 +156,7 @@ func (c *Census) Cursor(name string) clients.Cursor {
 }
 
 // Take merges one page of an agent's table.
-func (c *Census) Take(now time.Time, name string, region core.RegionID, p clients.Page) {
+func (c *Collector) Take(now time.Time, name string, region core.RegionID, p clients.Page) {
 	a := c.agents[name]
 	if a == nil || a.cursor.Epoch != p.Epoch {
 		if a != nil {
@@ -188,7 +188,7 @@ func (c *Census) Take(now time.Time, name string, region core.RegionID, p client
 }
 
 // addBlock adds a block to an agent and returns its index.
-func (c *Census) addBlock(a *agent, at networkKey) int {
+func (c *Collector) addBlock(a *agent, at networkKey) int {
 	b := block{network: c.networks.acquire(at), unit: clients.IsUnit(at.prefix)}
 	if b.unit {
 		b.scout, _ = core.Scout(at.prefix)
@@ -205,7 +205,7 @@ func (c *Census) addBlock(a *agent, at networkKey) int {
 }
 
 // removeBlock removes block i, moving the last block into its position.
-func (c *Census) removeBlock(a *agent, i int) {
+func (c *Collector) removeBlock(a *agent, i int) {
 	b, last := &a.blocks[i], len(a.blocks)-1
 	c.markIdle(b)
 	c.invalidate(b)
@@ -222,14 +222,14 @@ func (c *Census) removeBlock(a *agent, i int) {
 	a.blocks = a.blocks[:last]
 }
 
-func (c *Census) removeAllBlocks(a *agent) {
+func (c *Collector) removeAllBlocks(a *agent) {
 	for i := len(a.blocks) - 1; i >= 0; i-- {
 		c.removeBlock(a, i)
 	}
 }
 
 // count adjusts the number of client prefixes in b's cell.
-func (c *Census) count(b *block, more int) {
+func (c *Collector) count(b *block, more int) {
 	if cell := c.networks.rows[b.network].value.cell; b.unit {
 		if c.units[cell] += more; c.units[cell] == 0 {
 			delete(c.units, cell)
@@ -238,7 +238,7 @@ func (c *Census) count(b *block, more int) {
 }
 
 // setLoads replaces a block's per-model counts. It reuses entries, since the models rarely change.
-func (c *Census) setLoads(b *block, models []core.ModelName, reported []int64) {
+func (c *Collector) setLoads(b *block, models []core.ModelName, reported []int64) {
 	if b.loads == nil {
 		b.loads = []load{}
 	}
@@ -262,7 +262,7 @@ func (c *Census) setLoads(b *block, models []core.ModelName, reported []int64) {
 	b.loads = b.loads[:at]
 }
 
-func (c *Census) markIdle(b *block) {
+func (c *Collector) markIdle(b *block) {
 	for _, l := range b.loads {
 		c.sources.release(l.source)
 	}
@@ -270,14 +270,14 @@ func (c *Census) markIdle(b *block) {
 }
 
 // invalidate schedules the RTT of b's path for recomputation.
-func (c *Census) invalidate(b *block) {
+func (c *Collector) invalidate(b *block) {
 	if w := &c.paths.rows[b.path].value; b.unit && !w.stale {
 		w.stale = true
 		c.stale = append(c.stale, b.path)
 	}
 }
 
-func (c *Census) locate(at networkKey) core.CellID {
+func (c *Collector) locate(at networkKey) core.CellID {
 	if at.prefix.Bits() > 0 && c.by != nil {
 		return c.by.Cell(at.prefix.Addr())
 	}
@@ -285,7 +285,7 @@ func (c *Census) locate(at networkKey) core.CellID {
 }
 
 // setMap looks up the cell of every network again if the map has changed.
-func (c *Census) setMap(by Map) {
+func (c *Collector) setMap(by Map) {
 	if by == c.by {
 		return
 	}
@@ -317,7 +317,7 @@ func (c *Census) setMap(by Map) {
 }
 
 // evictIdle removes the older half of an agent's idle blocks and reports whether there were any.
-func (c *Census) evictIdle(a *agent) bool {
+func (c *Collector) evictIdle(a *agent) bool {
 	var silent []block
 	for _, b := range a.blocks {
 		if b.loads == nil {

@@ -269,12 +269,12 @@ func TestReader(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	done := make(chan error)
 	go func() { done <- r.Run(ctx) }()
-	rhumbtest.Eventually(t, time.Minute, func() bool { r.mu.Lock(); defer r.mu.Unlock(); return r.census.Cursor("eu/a").Version == 200 }, "the table is read")
+	rhumbtest.Eventually(t, time.Minute, func() bool { r.mu.Lock(); defer r.mu.Unlock(); return r.collector.Cursor("eu/a").Version == 200 }, "the table is read")
 	stop()
 	if err := <-done; err != nil {
 		t.Error(err)
 	}
-	if got := r.census.agents["eu/a"].blocks; len(got) != 1 || got[0].rtt != 5_000 || len(got[0].loads) != 1 || got[0].loads[0].requests != 200_000 {
+	if got := r.collector.agents["eu/a"].blocks; len(got) != 1 || got[0].rtt != 5_000 || len(got[0].loads) != 1 || got[0].loads[0].requests != 200_000 {
 		t.Errorf("read %+v", got)
 	}
 }

@@ -58,7 +58,7 @@ type Misplaced struct {
 // A network is relocated once regions agree for [moveDelay], and restored once measurements contradict that for
 // [revertDelay]. After relocation only the new region measures the network, so that region's reports are enough to
 // keep it there.
-func (c *Census) Misplaced(now time.Time, by Corrected, model Limits) []Misplaced {
+func (c *Collector) Misplaced(now time.Time, by Corrected, model Limits) []Misplaced {
 	c.setMap(by)
 	moved := map[core.RegionID]int{}
 	for _, x := range c.misplaced {
@@ -105,7 +105,7 @@ func (c *Census) Misplaced(now time.Time, by Corrected, model Limits) []Misplace
 }
 
 // suspects returns, sorted, the networks with an impossibly low RTT and those already flagged.
-func (c *Census) suspects(model Limits) []netip.Prefix {
+func (c *Collector) suspects(model Limits) []netip.Prefix {
 	out := map[netip.Prefix]bool{}
 	for network := range c.misplaced {
 		out[network] = true
@@ -127,7 +127,7 @@ func (c *Census) suspects(model Limits) []netip.Prefix {
 }
 
 // trips returns a network's RTT to each region.
-func (c *Census) trips(network netip.Prefix) (out []core.Reach) {
+func (c *Collector) trips(network netip.Prefix) (out []core.Reach) {
 	for _, a := range c.agents {
 		if i, has := a.at[networkKey{prefix: network}]; has && a.blocks[i].rtt > 0 {
 			out = withTrip(out, a.region, a.blocks[i].rtt)

@@ -20,7 +20,7 @@ const (
 	onTrial = 16
 	// maxTracked bounds tracked networks to about 25 MB of memory and 1.5 MB of state file.
 	maxTracked = 1 << 16
-	// scanBatch is the number of networks examined per call of [Census.Nearer], besides those on trial. It is twice the
+	// scanBatch is the number of networks examined per call of [Collector.Nearer], besides those on trial. It is twice the
 	// number that one agent can report (maxBlocks). With a call every 5 s, a million networks are covered in five
 	// minutes.
 	scanBatch = 1 << 14
@@ -50,11 +50,11 @@ type Distances interface {
 }
 
 // Nearer returns, sorted by address, the networks measured to be nearer to another region and those on trial. It
-// skips networks with an operator override and those relocated by [Census.Misplaced]. open lists the regions that
+// skips networks with an operator override and those relocated by [Collector.Misplaced]. open lists the regions that
 // accept all their nearest clients.
 //
 // Directors need not coordinate: each reads the results of all trials from the agents.
-func (c *Census) Nearer(now time.Time, by Corrected, model Distances, open []core.RegionID) []Nearer {
+func (c *Collector) Nearer(now time.Time, by Corrected, model Distances, open []core.RegionID) []Nearer {
 	c.setMap(by)
 	steady := c.steady(now, open)
 	trials := c.expire(now, by, steady)
@@ -80,7 +80,7 @@ func (c *Census) Nearer(now time.Time, by Corrected, model Distances, open []cor
 
 // steady returns a function that reports whether a region has been open (accepting all its nearest
 // clients) for at least [reopenDelay], or without a break since it first opened.
-func (c *Census) steady(now time.Time, open []core.RegionID) func(core.RegionID) bool {
+func (c *Collector) steady(now time.Time, open []core.RegionID) func(core.RegionID) bool {
 	for region := range c.closed {
 		if !slices.Contains(open, region) {
 			c.closed[region] = now
@@ -95,7 +95,7 @@ func (c *Census) steady(now time.Time, open []core.RegionID) func(core.RegionID)
 }
 
 // nearer lists the tracked networks that are currently rerouted.
-func (c *Census) nearer() []Nearer {
+func (c *Collector) nearer() []Nearer {
 	out := make([]Nearer, 0, len(c.tracked))
 	for network, f := range c.tracked {
 		if x := (Nearer{network, f.cell, f.nearer, f.trial}); x.To() != "" {
@@ -107,13 +107,13 @@ func (c *Census) nearer() []Nearer {
 }
 
 // movable returns a network's original cell and whether it is neither overridden nor relocated.
-func (c *Census) movable(network netip.Prefix, by Corrected) (core.CellID, bool) {
+func (c *Collector) movable(network netip.Prefix, by Corrected) (core.CellID, bool) {
 	cell, declared := by.Home(network.Addr())
 	return cell, !declared && !c.misplaced[network].Moved
 }
 
 // expire drops outdated state and returns the number of running trials per cell.
-func (c *Census) expire(now time.Time, by Corrected, steady func(core.RegionID) bool) map[core.CellID]int {
+func (c *Collector) expire(now time.Time, by Corrected, steady func(core.RegionID) bool) map[core.CellID]int {
 	trials := map[core.CellID]int{}
 	for network, f := range c.tracked {
 		f.expire(now, steady)
@@ -132,7 +132,7 @@ type scannedNetwork struct {
 }
 
 // scan returns, sorted, the active networks that are in the next batch or on trial.
-func (c *Census) scan(now time.Time) []scannedNetwork {
+func (c *Collector) scan(now time.Time) []scannedNetwork {
 	out := make([]scannedNetwork, 0, min(scanBatch, len(c.networks.rows)))
 	at := make([]int32, len(c.networks.rows)) // index into out, plus one
 	want := func(n int) {

@@ -34,7 +34,7 @@ func (r *Result) Memory() Memory {
 }
 
 // Recall restores persisted state and returns the result to use until the first survey.
-func (c *Census) Recall(m Memory) Result {
+func (c *Collector) Recall(m Memory) Result {
 	for _, x := range m.Misplaced {
 		c.misplaced[x.Network] = x
 	}

@@ -49,17 +49,17 @@ type Options struct {
 
 // Reader polls the agents' client tables. Create it with [NewReader] and call [Reader.Run] once.
 type Reader struct {
-	opts   Options
-	mu     sync.Mutex
-	census *Census
-	result atomic.Pointer[Result]
-	every  time.Duration
-	conns  *polling.Connections
+	opts      Options
+	mu        sync.Mutex
+	collector *Collector
+	result    atomic.Pointer[Result]
+	every     time.Duration
+	conns     *polling.Connections
 }
 
 // NewReader returns a Reader with an empty result.
 func NewReader(o Options) *Reader {
-	r := &Reader{opts: o, census: New(), every: Every, conns: polling.New(o.Dial)}
+	r := &Reader{opts: o, collector: New(), every: Every, conns: polling.New(o.Dial)}
 	r.result.Store(&Result{})
 	return r
 }
@@ -69,7 +69,7 @@ func (r *Reader) Result() *Result { return r.result.Load() }
 
 // Recall restores persisted state. Call it before [Reader.Run].
 func (r *Reader) Recall(m Memory) {
-	known := r.census.Recall(m)
+	known := r.collector.Recall(m)
 	r.result.Store(&known)
 }
 
@@ -101,7 +101,7 @@ func (r *Reader) Run(ctx context.Context) error {
 		_ = g.Wait() // always nil
 		r.conns.Keep(names...)
 		r.mu.Lock()
-		result := r.census.Survey(r.opts.Now(), names, r.opts.Map(), r.opts.Earth())
+		result := r.collector.Survey(r.opts.Now(), names, r.opts.Map(), r.opts.Earth())
 		r.mu.Unlock()
 		r.result.Store(&result)
 	}
@@ -114,14 +114,14 @@ func (r *Reader) read(ctx context.Context, a Agent) error {
 	transport := r.conns.To(a.Name)
 	for range maxPages {
 		r.mu.Lock()
-		cursor := r.census.Cursor(a.Name)
+		cursor := r.collector.Cursor(a.Name)
 		r.mu.Unlock()
 		page, err := clients.Read(ctx, &http.Client{Transport: transport}, "https://agent", cursor)
 		if err != nil {
 			return err
 		}
 		r.mu.Lock()
-		r.census.Take(r.opts.Now(), a.Name, a.Region, page)
+		r.collector.Take(r.opts.Now(), a.Name, a.Region, page)
 		r.mu.Unlock()
 		if !page.More {
 			return nil

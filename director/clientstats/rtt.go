@@ -62,7 +62,7 @@ func medianOf(all []core.Micros) medianRTT {
 }
 
 // measure recomputes the median RTTs of paths whose samples have changed.
-func (c *Census) measure() {
+func (c *Collector) measure() {
 	if len(c.stale) == 0 {
 		return
 	}
@@ -111,7 +111,7 @@ func (w *pathStats) measure() {
 }
 
 // reaches returns each path's median RTT, sorted. scouts is the number of active exploration prefixes per cell.
-func (c *Census) reaches(now time.Time, scouts map[core.CellID]int) (out []core.Reach) {
+func (c *Collector) reaches(now time.Time, scouts map[core.CellID]int) (out []core.Reach) {
 	for i := range c.paths.rows {
 		if c.paths.rows[i].refs == gone {
 			continue

@@ -15,10 +15,10 @@ import (
 func (r *Reader) Elsewhere(from netip.Prefix, than core.RegionID) map[core.ModelName]float64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.census.elsewhere(r.opts.Now(), from, than)
+	return r.collector.elsewhere(r.opts.Now(), from, than)
 }
 
-func (c *Census) elsewhere(now time.Time, from netip.Prefix, than core.RegionID) map[core.ModelName]float64 {
+func (c *Collector) elsewhere(now time.Time, from netip.Prefix, than core.RegionID) map[core.ModelName]float64 {
 	all, out := map[core.ModelName]float64{}, map[core.ModelName]float64{}
 	for _, a := range c.agents {
 		for i := range a.blocks {

@@ -16,8 +16,8 @@ type Earth interface {
 	Open() []core.RegionID
 }
 
-// Survey returns the complete statistics: the results of [Census.Sum], [Census.Misplaced] and [Census.Nearer].
-func (c *Census) Survey(now time.Time, live []string, by Corrected, model Earth) Result {
+// Survey returns the complete statistics: the results of [Collector.Sum], [Collector.Misplaced] and [Collector.Nearer].
+func (c *Collector) Survey(now time.Time, live []string, by Corrected, model Earth) Result {
 	r := c.Sum(now, live, by)
 	r.Misplaced = c.Misplaced(now, by, model)
 	r.Nearer = c.Nearer(now, by, model, model.Open())
@@ -26,7 +26,7 @@ func (c *Census) Survey(now time.Time, live []string, by Corrected, model Earth)
 
 // Sum aggregates request counts and RTTs, given the names of the live agents. Counts from departed agents decay as
 // their clients move to the others.
-func (c *Census) Sum(now time.Time, live []string, by Map) Result {
+func (c *Collector) Sum(now time.Time, live []string, by Map) Result {
 	c.setMap(by)
 	r := Result{Arrivals: map[core.ModelName]map[core.CellID]int64{}, Came: map[core.ModelName]map[core.RegionID]int64{}}
 	for _, name := range live {
@@ -60,7 +60,7 @@ func (c *Census) Sum(now time.Time, live []string, by Map) Result {
 
 // decay accumulates an agent's decayed counts and drops expired blocks, including all idle blocks of a departed
 // agent. It counts active exploration prefixes per cell in scouts.
-func (c *Census) decay(now time.Time, a *agent, live bool, scouts map[core.CellID]int) {
+func (c *Collector) decay(now time.Time, a *agent, live bool, scouts map[core.CellID]int) {
 	var at time.Time // read time for which the decay factor is cached
 	by := 0.0
 	for i := len(a.blocks) - 1; i >= 0; i-- { // backwards, because removal moves the last block
@@ -88,7 +88,7 @@ func (c *Census) decay(now time.Time, a *agent, live bool, scouts map[core.CellI
 }
 
 // addLoads adds a block's counts, decayed by a factor, to their sources, and returns their sum.
-func (c *Census) addLoads(b *block, by float64) (sum int64) {
+func (c *Collector) addLoads(b *block, by float64) (sum int64) {
 	var reported int64
 	for _, l := range b.loads {
 		n := int64(float64(l.requests) * by)
@@ -106,7 +106,7 @@ func (c *Census) addLoads(b *block, by float64) (sum int64) {
 }
 
 // gather totals requests by cell and by region.
-func (c *Census) gather(to *Result) {
+func (c *Collector) gather(to *Result) {
 	to.Uses = map[core.ModelName]map[core.CellID]int64{}
 	for i := range c.sources.rows {
 		s := &c.sources.rows[i]

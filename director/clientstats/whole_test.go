@@ -17,7 +17,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 )
 
-// whole is a non-incremental reference implementation of [Census].
+// whole is a non-incremental reference implementation of [Collector].
 type whole struct {
 	agents map[string]*teller
 	said   map[pair]core.Micros

@@ -47,7 +47,7 @@ type VerdictChange struct {
 	Before director.State
 }
 
-// Settings configures a [Mind].
+// Settings configures a [Controller].
 type Settings struct {
 	// Name is the director's name.
 	Name string
@@ -62,14 +62,14 @@ type Settings struct {
 	Hosts []director.Host
 }
 
-// Mind is the controller: it evaluates health and computes plans. Create it with [New]. It starts no goroutines,
-// and only [Mind.Decided] is safe for concurrent use.
-type Mind struct {
+// Controller is the controller: it evaluates health and computes plans. Create it with [New]. It starts no goroutines,
+// and only [Controller.Decided] is safe for concurrent use.
+type Controller struct {
 	set             Settings
 	demand          *demand
 	control         director.Control
 	rehomer         director.Rehomer
-	credit          *capacitycap.Ledger // caps reported capacity
+	capacityCaps    *capacitycap.Ledger // caps reported capacity
 	lastKey         string              // replanKey of the last plan
 	planned         time.Time           // start of the last planning attempt
 	hasPlan         bool
@@ -101,18 +101,18 @@ type Measured struct {
 }
 
 // New returns a controller that resumes from the given planner state.
-func New(s Settings, control director.Control) *Mind {
-	m := &Mind{set: s, control: control, demand: newDemand(), credit: capacitycap.New(nil), peerViews: map[string]director.Sight{}}
+func New(s Settings, control director.Control) *Controller {
+	m := &Controller{set: s, control: control, demand: newDemand(), capacityCaps: capacitycap.New(nil), peerViews: map[string]director.Sight{}}
 	m.demand.restore(control.Asked)
 	return m
 }
 
 // Configure replaces the settings and makes the next step replan.
-func (m *Mind) Configure(s Settings) { m.set, m.matrix, m.lastKey = s, nil, "" }
+func (m *Controller) Configure(s Settings) { m.set, m.matrix, m.lastKey = s, nil, "" }
 
-// Measured sets the measurements for the next plan. RTTs are ignored while [Mind.Held] is true. The caller must
+// Measured sets the measurements for the next plan. RTTs are ignored while [Controller.Held] is true. The caller must
 // not modify x afterwards.
-func (m *Mind) Measured(x Measured) {
+func (m *Controller) Measured(x Measured) {
 	if m.held {
 		x.Trips, x.Reaches = m.measured.Trips, m.measured.Reaches
 	}
@@ -129,18 +129,20 @@ func same[T comparable](a, b []T) bool {
 }
 
 // Control returns the current planner state.
-func (m *Mind) Control() director.Control { return m.control }
+func (m *Controller) Control() director.Control { return m.control }
 
 // Recall restores the persisted accounts, which cap each region's reported capacity according to the work it has done;
 // see package capacitycap.
-func (m *Mind) Recall(accounts []capacitycap.Account) { m.credit = capacitycap.New(accounts) }
+func (m *Controller) Recall(accounts []capacitycap.Account) {
+	m.capacityCaps = capacitycap.New(accounts)
+}
 
-// Accounts returns each region's work history and capacity cap, to be persisted and passed to [Mind.Recall].
-func (m *Mind) Accounts() []capacitycap.Account { return m.credit.Accounts() }
+// Accounts returns each region's work history and capacity cap, to be persisted and passed to [Controller.Recall].
+func (m *Controller) Accounts() []capacitycap.Account { return m.capacityCaps.Accounts() }
 
 // Heard merges a peer director's planner state (see [director.Control.Adopt]) and records its health view and
 // query counts.
-func (m *Mind) Heard(now time.Time, state director.Shared) {
+func (m *Controller) Heard(now time.Time, state director.Shared) {
 	control, leads := m.control.Adopt(state)
 	m.control = control
 	if leads {
@@ -151,18 +153,18 @@ func (m *Mind) Heard(now time.Time, state director.Shared) {
 }
 
 // Decided counts routing decisions as demand. It is safe for concurrent use.
-func (m *Mind) Decided(model core.ModelName, cell core.CellID, times int64) {
+func (m *Controller) Decided(model core.ModelName, cell core.CellID, times int64) {
 	m.demand.decided.add(model, cell, times)
 }
 
 // Demand returns the demand estimate at now. Passing an earlier time does not undo decay.
-func (m *Mind) Demand(now time.Time) director.Demand {
+func (m *Controller) Demand(now time.Time) director.Demand {
 	return m.demand.estimate(now, m.measured.Arrivals, m.set.Hosts)
 }
 
 // Step evaluates health and replans if a plan is due or an urgent input changed. It reports whether it planned.
 // Call it every [JudgeEvery] and whenever an input changes.
-func (m *Mind) Step(now time.Time, snapshot core.Snapshot, probes []director.Probe, overrides []override.Override) (Change, bool) {
+func (m *Controller) Step(now time.Time, snapshot core.Snapshot, probes []director.Probe, overrides []override.Override) (Change, bool) {
 	orders := override.Stand(overrides, now)
 	frozen := orders.Frozen() != nil
 	m.held = frozen && m.plannedUnfrozen
@@ -176,7 +178,7 @@ func (m *Mind) Step(now time.Time, snapshot core.Snapshot, probes []director.Pro
 	urgent := key != m.lastKey
 	// Record the attempt first, so a plan that panics is not retried on every step.
 	m.lastKey, m.planned = key, now
-	in.Snapshot = m.credit.Take(in.Snapshot, now)
+	in.Snapshot = m.capacityCaps.Take(in.Snapshot, now)
 	m.demand.countArrivals(in.Snapshot)
 	in.Demand = m.Demand(now)
 	in.Demand.Came = m.measured.Came
@@ -190,7 +192,7 @@ func (m *Mind) Step(now time.Time, snapshot core.Snapshot, probes []director.Pro
 }
 
 // recentPeerViews drops expired views and returns the rest, sorted by director name.
-func (m *Mind) recentPeerViews(now time.Time) []director.Sight {
+func (m *Controller) recentPeerViews(now time.Time) []director.Sight {
 	maps.DeleteFunc(m.peerViews, func(_ string, s director.Sight) bool { return now.Sub(s.Heard) > peerViewTTL })
 	var out []director.Sight
 	for _, by := range slices.Sorted(maps.Keys(m.peerViews)) {
@@ -200,7 +202,7 @@ func (m *Mind) recentPeerViews(now time.Time) []director.Sight {
 }
 
 // Distances returns the current RTT matrix for a snapshot's regions.
-func (m *Mind) Distances(snapshot core.Snapshot) *latency.Matrix {
+func (m *Controller) Distances(snapshot core.Snapshot) *latency.Matrix {
 	places := latency.Places(snapshot)
 	if m.matrix == nil || !slices.Equal(places, m.places) {
 		m.matrix, m.places, m.matrixStale = latency.Estimates(m.set.Cells, places, nil), places, true
@@ -212,7 +214,7 @@ func (m *Mind) Distances(snapshot core.Snapshot) *latency.Matrix {
 	return m.matrix
 }
 
-func (m *Mind) inputs(snapshot core.Snapshot, probes []director.Probe) director.Inputs {
+func (m *Controller) inputs(snapshot core.Snapshot, probes []director.Probe) director.Inputs {
 	return director.Inputs{
 		Snapshot: snapshot, Probes: probes, Cells: m.set.Cells,
 		Latency: m.Distances(snapshot), Control: m.control, TTL: m.set.TTL, Hold: m.set.Hold, Hosts: m.set.Hosts,

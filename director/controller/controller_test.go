@@ -29,7 +29,7 @@ var (
 
 // fixture is a controller and two regions that serve one model.
 type fixture struct {
-	*Mind
+	*Controller
 	now       time.Time
 	statuses  map[core.RegionID]*core.Report
 	found     Findings
@@ -50,7 +50,7 @@ func cellsOf(ids ...core.CellID) Settings {
 }
 
 func newFixture() *fixture {
-	s := &fixture{Mind: New(cellsOf("IE"), director.Control{}), now: epoch, statuses: map[core.RegionID]*core.Report{}, found: Findings{}}
+	s := &fixture{Controller: New(cellsOf("IE"), director.Control{}), now: epoch, statuses: map[core.RegionID]*core.Report{}, found: Findings{}}
 	for i, id := range []core.RegionID{"eu", "us"} {
 		s.statuses[id] = &core.Report{Heard: s.now, Status: &core.Status{
 			Agent: core.AgentID(id), Region: id, Epoch: 1, Version: 1, Location: []core.Location{dublin, virginia}[i],
@@ -134,7 +134,7 @@ func TestRestartRestoresPlannerState(t *testing.T) {
 	s.now = s.now.Add(director.StaleAfter)
 	s.receive("us", nil)
 	s.step()
-	s.Mind = New(cellsOf("IE"), s.Control())
+	s.Controller = New(cellsOf("IE"), s.Control())
 	s.receive("eu", nil)
 	s.found.Of("eu").Record(s.now.Add(time.Millisecond), true)
 	c, _ := s.step()
@@ -242,7 +242,7 @@ func TestFreezeIgnoresNewRTTs(t *testing.T) {
 	want("frozen", "us")
 	s.Configure(cellsOf("GB", "IE"))
 	want("with other cells", "us")
-	s.Mind = New(cellsOf("IE"), s.Control())
+	s.Controller = New(cellsOf("IE"), s.Control())
 	near("us")
 	want("anew", "us")
 	near("eu")

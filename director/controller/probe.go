@@ -68,7 +68,7 @@ func (f Findings) Keep(all []core.Region) {
 	})
 }
 
-// Probes returns the results for [Mind.Step], sorted by region.
+// Probes returns the results for [Controller.Step], sorted by region.
 func (f Findings) Probes() []director.Probe {
 	out := make([]director.Probe, 0, len(f))
 	for _, id := range slices.Sorted(maps.Keys(f)) {

@@ -41,7 +41,7 @@ func simulateRouting(t *testing.T, places map[core.RegionID]core.Location, cells
 ) map[core.CellID]core.RegionID {
 	t.Helper()
 	s := newFixture()
-	s.Mind = New(Settings{TTL: 20 * time.Second, Hold: director.DefaultHold, Cells: cells}, director.Control{})
+	s.Controller = New(Settings{TTL: 20 * time.Second, Hold: director.DefaultHold, Cells: cells}, director.Control{})
 	by := cellMap(cells)
 	tables, reader, there := map[core.RegionID]*clients.Table{}, clientstats.New(), []string{}
 	var reports []core.Report

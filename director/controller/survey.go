@@ -18,7 +18,7 @@ func MeasuredFrom(r *clientstats.Result, trips []core.Trip) Measured {
 // Moves returns the corrections to the GeoIP map that the client statistics call for, sorted by address, and whether
 // they differ from the previous result. While an operator has frozen the plan, it keeps returning the earlier
 // corrections.
-func (m *Mind) Moves(found *clientstats.Result, s core.Snapshot) (moves []geo.Move, changed bool) {
+func (m *Controller) Moves(found *clientstats.Result, s core.Snapshot) (moves []geo.Move, changed bool) {
 	if found == m.surveyed || len(s.Reports) == 0 || m.held {
 		return m.moves, false
 	}
@@ -45,7 +45,7 @@ func movesOf(found *clientstats.Result, by *latency.Matrix) (out []geo.Move) {
 
 // SetCells replaces the cells after a correction of the map, and reports whether they changed. Networks move
 // often but cells rarely change, and only a change of cells requires recomputing distances.
-func (m *Mind) SetCells(cells []core.Cell) bool {
+func (m *Controller) SetCells(cells []core.Cell) bool {
 	if slices.EqualFunc(cells, m.set.Cells, func(a, b core.Cell) bool { return a.ID == b.ID && a.Location == b.Location }) {
 		return false
 	}
@@ -55,7 +55,7 @@ func (m *Mind) SetCells(cells []core.Cell) bool {
 	return true
 }
 
-// LatencyModel returns the model by which [clientstats.Census.Survey] evaluates individual networks, given a plan's table,
+// LatencyModel returns the model by which [clientstats.Collector.Survey] evaluates individual networks, given a plan's table,
 // its latencies and the models that get a large share of requests (common).
 func LatencyModel(t *director.Table, by director.Latency, common []core.ModelName) clientstats.Earth {
 	m, ok := by.(*latency.Matrix)

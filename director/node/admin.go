@@ -177,7 +177,7 @@ func (w *routingState) drainArrivalWindow(id core.RegionID, now time.Time) (time
 
 // adminClients returns request counts, client RTTs and the networks rerouted by measurement.
 func (n *Node) adminClients() adminapi.Clients {
-	known := n.census.Result()
+	known := n.clientStats.Result()
 	out := adminapi.Clients{
 		Misplaced: []adminapi.Misplaced{}, Nearer: countRerouted(known, n.geography()), Reaches: []adminapi.Reach{}, Unread: append([]string{}, known.Unread...),
 	}

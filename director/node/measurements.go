@@ -14,7 +14,7 @@ import (
 
 // measured returns the current measurements for the controller.
 func (n *Node) measured() controller.Measured {
-	return controller.MeasuredFrom(n.census.Result(), n.gossip.Trips())
+	return controller.MeasuredFrom(n.clientStats.Result(), n.gossip.Trips())
 }
 
 // byPlan returns the measurements with each follower's requests counted for the model whose plan it shares.

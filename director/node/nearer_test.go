@@ -40,15 +40,15 @@ type network struct {
 // users are networks, the agents' tables of them, and a director that reads these, in virtual time.
 type users struct {
 	*rig
-	all    []*network
-	tables map[core.RegionID]*clients.Table
-	census *clientstats.Census
-	found  *clientstats.Result
-	rng    *rand.Rand
+	all         []*network
+	tables      map[core.RegionID]*clients.Table
+	clientStats *clientstats.Collector
+	found       *clientstats.Result
+	rng         *rand.Rand
 }
 
 func newUsers(tb testing.TB, fleet ...core.RegionID) *users {
-	u := &users{rig: newRig(tb), tables: map[core.RegionID]*clients.Table{}, census: clientstats.New(), found: &clientstats.Result{}, rng: rand.New(rand.NewPCG(1, 1))}
+	u := &users{rig: newRig(tb), tables: map[core.RegionID]*clients.Table{}, clientStats: clientstats.New(), found: &clientstats.Result{}, rng: rand.New(rand.NewPCG(1, 1))}
 	for _, id := range fleet {
 		at, err := places.Lookup("aws/" + string(id))
 		if err != nil {
@@ -93,12 +93,12 @@ func (u *users) advance(long time.Duration) {
 		for _, id := range slices.Sorted(maps.Keys(u.tables)) {
 			there = append(there, string(id))
 			for more := true; more; {
-				p := u.tables[id].Since(u.now, u.census.Cursor(string(id)))
-				u.census.Take(u.now, string(id), id, p)
+				p := u.tables[id].Since(u.now, u.clientStats.Cursor(string(id)))
+				u.clientStats.Take(u.now, string(id), id, p)
 				more = p.More
 			}
 		}
-		u.found = new(u.census.Survey(u.now, there, w.geo, w.latencyModel()))
+		u.found = new(u.clientStats.Survey(u.now, there, w.geo, w.latencyModel()))
 	}
 }
 
@@ -206,7 +206,7 @@ func TestNetworkReroutingUnderDisruption(t *testing.T) {
 		"a director's first plan has them": func(t *testing.T, u *users, want func(int)) {
 			u.advance(10 * time.Minute)
 			later := newUsers(t, east, west)
-			later.all, later.found = u.all, new(later.census.Recall(u.found.Memory()))
+			later.all, later.found = u.all, new(later.clientStats.Recall(u.found.Memory()))
 			for range 100 {
 				later.advance(clientstats.Every)
 				want(10)

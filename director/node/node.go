@@ -46,18 +46,18 @@ import (
 
 // Node is the director daemon. Create it with [New] and call [Node.Run] once.
 type Node struct {
-	opts      Options
-	log       *slog.Logger
-	created   time.Time
-	gossip    *gossip.Node
-	keeper    *statefile.Keeper
-	counts    *quotafile.Keeper // the agents' counts for fleet-wide limits, kept for agents that restart
-	journal   *journal.Journal  // nil if disabled
-	loop      *planLoop
-	prober    *prober
-	addresses *addresses.Monitor
-	census    *clientstats.Reader
-	usage     *fleetusage.Collector
+	opts        Options
+	log         *slog.Logger
+	created     time.Time
+	gossip      *gossip.Node
+	keeper      *statefile.Keeper
+	counts      *quotafile.Store // the agents' counts for fleet-wide limits, kept for agents that restart
+	journal     *journal.Journal // nil if disabled
+	loop        *planLoop
+	prober      *prober
+	addresses   *addresses.Monitor
+	clientStats *clientstats.Reader
+	usage       *fleetusage.Collector
 
 	totals       *totals.Store
 	peerListener net.Listener // serves totals to the other directors
@@ -150,10 +150,10 @@ func (n *Node) assemble() error {
 	n.gossip = node
 	o.Registry.MustRegister(accessMetrics{n.accessProblems})
 	n.acme = acme.New(acme.Options{Directors: n.directors, Publish: n.publishChallenges, Now: o.Now})
-	n.census = clientstats.NewReader(clientstats.Options{Agents: n.agents, Dial: node.Dial, Map: n.geography, Earth: n.latencyModel, Now: o.Now, Log: n.log})
+	n.clientStats = clientstats.NewReader(clientstats.Options{Agents: n.agents, Dial: node.Dial, Map: n.geography, Earth: n.latencyModel, Now: o.Now, Log: n.log})
 	n.assembleUsage(!kept.Saved.IsZero(), counters.unsaved.Inc)
 	n.restorePeaks()
-	n.census.Recall(kept.Memory)
+	n.clientStats.Recall(kept.Memory)
 	client := probeclient.New(o.Dial, o.ProbeTLS)
 	client.SetNAT(hairpin.Detect(o.Gossip.Bind, o.Gossip.Advertise))
 	n.addresses = addresses.New(addresses.Options{
@@ -169,7 +169,7 @@ func (n *Node) assemble() error {
 	set := inForce.settings()
 	set.awaitsPolicy = n.awaitsPolicy
 	n.loop = &planLoop{
-		controller: controller.New(set.controllerSettings(), kept.Control), snapshot: n.servedSnapshot, followers: node.Followers, synced: node.Synced, complete: node.Complete, probes: n.prober.all, overrides: node.Overrides, measured: n.measured, surveyed: n.census.Result,
+		controller: controller.New(set.controllerSettings(), kept.Control), snapshot: n.servedSnapshot, followers: node.Followers, synced: node.Synced, complete: node.Complete, probes: n.prober.all, overrides: node.Overrides, measured: n.measured, surveyed: n.clientStats.Result,
 		members: node.Members, log: n.log, metrics: counters, onPlan: n.onPlan, reason: n.healthReason, set: set, labels: newLabels(set.hosts, kept.Names),
 	}
 	n.loop.decided = n.loop.controller.Decided
@@ -260,7 +260,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error { return n.addresses.Run(parts) })
 	g.Go(func() error { return n.loop.run(parts, n.wake, n.gossip.Changes(), n.opts.Now) })
 	g.Go(func() error { return n.loop.watchdog.Run(parts, n.log) })
-	g.Go(func() error { return n.census.Run(parts) })
+	g.Go(func() error { return n.clientStats.Run(parts) })
 	g.Go(func() error { return n.usage.Run(parts) })
 	g.Go(func() error { return n.peakLoop(parts) })
 	g.Go(func() error { return n.prices.Run(parts) })

@@ -1,5 +1,5 @@
 // Package node is the director daemon. It receives region statuses, probes endpoints, plans, and serves DNS and
-// redirects from one routing table. The routing logic is in packages director and mind; this package provides the
+// redirects from one routing table. The routing logic is in packages director and controller; this package provides the
 // I/O.
 //
 // Start with node.go (wiring), planloop.go (the main loop), answer.go (DNS lookups) and reload.go (config

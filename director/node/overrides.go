@@ -63,7 +63,7 @@ func (n *Node) adminOverride(r *http.Request) (any, error) {
 func (n *Node) predictOverloads(o *override.Override) []preflight.Strain {
 	in, now := n.loop.state.Load().inputs, n.opts.Now()
 	if o.Clients.IsValid() {
-		return preflight.Pinned(in, now, o.Region, n.census.Elsewhere(o.Clients, o.Region))
+		return preflight.Pinned(in, now, o.Region, n.clientStats.Elsewhere(o.Clients, o.Region))
 	}
 	_, check := n.tryOverrides(&in, *o)
 	return check.Strains

@@ -49,7 +49,7 @@ func (n *Node) saveState() {
 	s.Saved, s.Gossip = n.opts.Now().Round(0), n.gossip.Memory()
 	s.Resolved, s.Listed = n.addresses.Resolved(), n.rules.Load().Listed
 	if w.synced {
-		s.Names, s.Control, s.Credit, s.Memory = w.labels.learnt, w.control, w.credit, n.census.Result().Memory()
+		s.Names, s.Control, s.Credit, s.Memory = w.labels.learnt, w.control, w.capacityCaps, n.clientStats.Result().Memory()
 	} else {
 		s.Gossip.Complete = complete
 	}

@@ -66,7 +66,7 @@ func (s *settings) controllerSettings() controller.Settings {
 // planLoop drives the controller and publishes a routingState for each plan. Other goroutines may use only state,
 // pending, peers, metrics, watchdog and the controller's Decided method.
 type planLoop struct {
-	controller *controller.Mind
+	controller *controller.Controller
 	snapshot   func() core.Snapshot
 	followers  func() *roster.Index
 	synced     func() bool // reports whether enough regions are known to route clients
@@ -198,7 +198,7 @@ func (l *planLoop) publish(s core.Snapshot, view *roster.View, change *controlle
 	}
 	w := &routingState{
 		table: table, latency: change.Inputs.Latency, inputs: change.Inputs, geo: l.set.geo, moves: l.moves, settings: l.set, labels: l.labels.current(), view: view,
-		route: withoutDead(l.set.route, l.contact.deadRedirectors), contact: l.contact, control: l.controller.Control(), credit: l.controller.Accounts(), synced: l.synced(), complete: l.complete(),
+		route: withoutDead(l.set.route, l.contact.deadRedirectors), contact: l.contact, control: l.controller.Control(), capacityCaps: l.controller.Accounts(), synced: l.synced(), complete: l.complete(),
 	}
 	w.directory = l.updateNames(table, now)
 	targets, old := l.labels.names(table, l.set.why), l.state.Load()

@@ -35,8 +35,8 @@ type routingState struct {
 	synced, complete bool
 	gen              uint64
 	// control and credit are persisted in the state file.
-	control director.Control
-	credit  []capacitycap.Account
+	control      director.Control
+	capacityCaps []capacitycap.Account
 
 	answers *answers.Table
 }

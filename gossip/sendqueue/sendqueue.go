@@ -1,23 +1,23 @@
 // Package sendqueue implements a coalescing send queue that keeps only the newest message per key.
 package sendqueue
 
-// Lane is a bounded queue ordered by when each key was first added. It is not safe for
+// Queue is a bounded queue ordered by when each key was first added. It is not safe for
 // concurrent use. Create it with [New].
-type Lane struct {
+type Queue struct {
 	capacity int
 	order    []string // keys of pending, oldest first
 	pending  map[string][]byte
 }
 
 // New returns a queue that holds up to room messages.
-func New(room int) *Lane { return &Lane{capacity: room, pending: map[string][]byte{}} }
+func New(room int) *Queue { return &Queue{capacity: room, pending: map[string][]byte{}} }
 
 // Len returns the number of queued messages.
-func (l *Lane) Len() int { return len(l.order) }
+func (l *Queue) Len() int { return len(l.order) }
 
 // Put queues m, replacing any message with the same key. It returns false if the queue is
 // full.
-func (l *Lane) Put(key string, m []byte) bool {
+func (l *Queue) Put(key string, m []byte) bool {
 	if _, queued := l.pending[key]; !queued {
 		if len(l.order) >= l.capacity {
 			return false
@@ -29,7 +29,7 @@ func (l *Lane) Put(key string, m []byte) bool {
 }
 
 // Take removes and returns the next message, or nil if the queue is empty.
-func (l *Lane) Take() []byte {
+func (l *Queue) Take() []byte {
 	if len(l.order) == 0 {
 		return nil
 	}

@@ -5,25 +5,25 @@ import (
 	"sync"
 )
 
-// Door is a net.Listener whose connections were accepted elsewhere and passed
+// Handoff is a net.Listener whose connections were accepted elsewhere and passed
 // to Take. Use the Take method as [Options].Secure.
-type Door struct {
+type Handoff struct {
 	conns chan net.Conn // nil until Open
 	done  chan struct{}
 	close sync.Once
 }
 
-// NewDoor returns a listener that rejects connections until Open is called.
-func NewDoor() *Door { return &Door{done: make(chan struct{})} }
+// NewHandoff returns a listener that rejects connections until Open is called.
+func NewHandoff() *Handoff { return &Handoff{done: make(chan struct{})} }
 
 // Open enables the listener and returns it. Call it once, before the sockets start.
-func (d *Door) Open() net.Listener {
+func (d *Handoff) Open() net.Listener {
 	d.conns = make(chan net.Conn, 16) // enough for all directors to connect at once
 	return d
 }
 
 // Take queues c for Accept without blocking. It closes c if the listener is full or not open.
-func (d *Door) Take(c net.Conn) {
+func (d *Handoff) Take(c net.Conn) {
 	select {
 	case d.conns <- c:
 	default:
@@ -32,7 +32,7 @@ func (d *Door) Take(c net.Conn) {
 }
 
 // Accept implements net.Listener.
-func (d *Door) Accept() (net.Conn, error) {
+func (d *Handoff) Accept() (net.Conn, error) {
 	select {
 	case c := <-d.conns:
 		return c, nil
@@ -42,10 +42,10 @@ func (d *Door) Accept() (net.Conn, error) {
 }
 
 // Close implements net.Listener.
-func (d *Door) Close() error {
+func (d *Handoff) Close() error {
 	d.close.Do(func() { close(d.done) })
 	return nil
 }
 
 // Addr implements net.Listener.
-func (*Door) Addr() net.Addr { return &net.TCPAddr{} }
+func (*Handoff) Addr() net.Addr { return &net.TCPAddr{} }

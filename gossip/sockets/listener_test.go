@@ -11,8 +11,8 @@ import (
 // TLS connections go to the listener and others to memberlist. An idle connection blocks
 // neither.
 func TestDoor(t *testing.T) {
-	a, shut := open(t, Options{}), open(t, Options{Secure: NewDoor().Take})
-	door := NewDoor()
+	a, shut := open(t, Options{}), open(t, Options{Secure: NewHandoff().Take})
+	door := NewHandoff()
 	l := door.Open()
 	b := open(t, Options{Secure: door.Take})
 	begin := func(to *Sockets, words string) net.Conn {

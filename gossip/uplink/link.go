@@ -19,8 +19,8 @@ type link struct {
 	callers []chan net.Conn // Calls that wait for a dial-back, oldest first; guarded by the hub's lock
 
 	mu    sync.Mutex
-	queue *sendqueue.Lane // guarded by mu
-	last  bool            // close once the queue is empty; guarded by mu
+	queue *sendqueue.Queue // guarded by mu
+	last  bool             // close once the queue is empty; guarded by mu
 }
 
 func newLink(conn *tls.Conn) *link {

@@ -57,7 +57,7 @@ func EncodeSpillRow(r *core.SpillRow) ([]byte, error) {
 			target.Status = encodeModel(t.Status)
 			target.Status.Name = "" // the row names the model
 			target.Rtt = uint32(min(max(0, t.RTT), math.MaxUint32))
-			target.Helps = t.Helps
+			target.Helps = t.IsHelper
 		}
 		m.Targets = append(m.Targets, target)
 	}
@@ -93,7 +93,7 @@ func DecodeSpillRow(b []byte) (*core.SpillRow, error) {
 			target.Status = new(decodeModel(t.GetStatus()))
 			target.Status.Name = r.Model
 			target.RTT = core.Micros(t.GetRtt())
-			target.Helps = t.GetHelps()
+			target.IsHelper = t.GetHelps()
 		}
 		r.Targets = append(r.Targets, target)
 	}

@@ -29,7 +29,7 @@ func TestSpillRowFailover(t *testing.T) {
 func TestSpillRowDescribesItsTargets(t *testing.T) {
 	row := sampleSpillRow()
 	target := &row.Targets[0]
-	target.RTT, target.Helps = 70_000, true
+	target.RTT, target.IsHelper = 70_000, true
 	target.Status = &core.ModelStatus{Name: row.Model, Pods: core.PodCounts{Ready: 4}, InFlight: 30, Residence: 8_000_000, CacheTokens: 1 << 20}
 	if got, err := wire.DecodeSpillRow(must(wire.EncodeSpillRow(row))); err != nil || !reflect.DeepEqual(got, row) {
 		t.Errorf("got %+v, %v; want %+v", got, err, row)

@@ -240,7 +240,7 @@ func encodeModel(s *core.ModelStatus) *Model {
 		CacheQueries: s.CacheQueries, CacheHits: s.CacheHits,
 		CacheTokens: s.CacheTokens, ContextTokens: s.ContextTokens, HeldBack: s.HeldBack, HoldsBack: s.HoldsBack,
 		CacheUnproven: s.CacheUnproven, ProvenCache: s.ProvenCache, NewcomerTokens: s.NewcomerTokens,
-		Portable: s.Portable, Anchor: uint32(s.Anchor), Conversing: encodeTags(&s.Conversing), Crashed: s.Crashed,
+		Portable: s.CanForward, Anchor: uint32(s.StickyShare), Conversing: encodeTags(&s.Conversing), Crashed: s.Crashed,
 		Host: s.Host, Failing: uint32(s.Failing), Speed: encodeSpeed(&s.Speed), StartSpeed: encodeSpeed(&s.StartSpeed),
 	}
 }
@@ -277,8 +277,8 @@ func decodeModel(m *Model) core.ModelStatus {
 		CacheTokens: min(m.GetCacheTokens(), maxTokens), ContextTokens: min(m.GetContextTokens(), maxTokens),
 		HeldBack: min(m.GetHeldBack(), MaxRequests), HoldsBack: m.GetHoldsBack(),
 		CacheUnproven: m.GetCacheUnproven(), ProvenCache: min(m.GetProvenCache(), maxTokens),
-		Portable: m.GetPortable(), Crashed: m.GetCrashed(),
-		Anchor: core.Permille(min(m.GetAnchor(), uint32(core.Whole))), Conversing: decodeTags(m.GetConversing()),
+		CanForward: m.GetPortable(), Crashed: m.GetCrashed(),
+		StickyShare: core.Permille(min(m.GetAnchor(), uint32(core.Whole))), Conversing: decodeTags(m.GetConversing()),
 		Wait: core.Micros(m.GetWait()), TTFT: core.Micros(m.GetTtft()), Residence: core.Micros(m.GetResidence()),
 		Arrivals: m.GetArrivals(), Completions: m.GetCompletions(), Failures: m.GetFailures(),
 		SpilledIn: m.GetSpilledIn(), SpilledInFailures: m.GetSpilledInFailures(),

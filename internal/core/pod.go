@@ -124,25 +124,25 @@ func (s PodState) String() string {
 // Takes reports whether a pod in this state is given new requests.
 func (s PodState) Takes() bool { return s == PodReady || s == PodWarming }
 
-// Sight is the kind of a health observation: what a probe or a request found out about a pod. The
+// ObservationKind is the kind of a health observation: what a probe or a request found out about a pod. The
 // zero value means that the result was inconclusive.
-type Sight uint8
+type ObservationKind uint8
 
 // Results that a probe or a request can observe.
 const (
-	SawReady    Sight = iota + 1 // the model reported ready
-	SawNotReady                  // the model reported not ready
-	SawRefused                   // a fresh connection was refused or reset
-	SawClosed                    // a fresh connection was closed without a byte: draining or dead
-	SawTimeout                   // no response before the timeout
-	SawLost                      // a request in flight lost its connection
-	SawServed                    // a request completed
-	SawAborted                   // a request was dropped before any output; some engines reject requests this way
-	SawPaused                    // the engine reported that it is asleep, paused or draining
+	SawReady    ObservationKind = iota + 1 // the model reported ready
+	SawNotReady                            // the model reported not ready
+	SawRefused                             // a fresh connection was refused or reset
+	SawClosed                              // a fresh connection was closed without a byte: draining or dead
+	SawTimeout                             // no response before the timeout
+	SawLost                                // a request in flight lost its connection
+	SawServed                              // a request completed
+	SawAborted                             // a request was dropped before any output; some engines reject requests this way
+	SawPaused                              // the engine reported that it is asleep, paused or draining
 )
 
 // String returns the name used in logs and metrics.
-func (s Sight) String() string {
+func (s ObservationKind) String() string {
 	names := [...]string{"nothing", "ready", "not-ready", "refused", "closed", "timeout", "lost", "served", "aborted", "paused"}
 	if int(s) < len(names) {
 		return names[s]
@@ -150,8 +150,8 @@ func (s Sight) String() string {
 	return "unknown"
 }
 
-// Seat is a map key that identifies one model on one pod.
-type Seat struct {
+// BackendID is a map key that identifies one model on one pod.
+type BackendID struct {
 	Pod   PodID
 	Model ModelName
 }
@@ -160,6 +160,6 @@ type Seat struct {
 type Observation struct {
 	Pod   PodID
 	Model ModelName
-	Sight Sight
+	Kind  ObservationKind
 	Took  time.Duration // time to the response or failure
 }

@@ -14,11 +14,11 @@ type Query struct {
 	Pods []PodID
 	// Tried are pods that already failed this request; they are not chosen again.
 	Tried []PodID
-	// Not lists regions excluded from spillover.
-	Not []RegionID
-	// Same is the model fingerprint that the chosen pod must have. It is set when resuming a
+	// ExcludedRegions lists regions excluded from spillover.
+	ExcludedRegions []RegionID
+	// Fingerprint is the model fingerprint that the chosen pod must have. It is set when resuming a
 	// response that another pod began. The zero value accepts any fingerprint.
-	Same Fingerprint
+	Fingerprint Fingerprint
 	// Affinity is the session affinity key: a header value, cookie, API key ID or prompt prefix, depending on the route.
 	// Empty means no preference. A resumed stream gets a random key, which keeps its attempts on one pod.
 	Affinity string
@@ -40,9 +40,9 @@ type Query struct {
 
 	// The terms of one claim on a pod.
 
-	// Owed lets the request exceed a full pod's limit by one. The other gateway whose request next ends on that pod then
+	// MayExceedLimit lets the request exceed a full pod's limit by one. The other gateway whose request next ends on that pod then
 	// finds no room, so the slot passes to this gateway without standing idle.
-	Owed bool
+	MayExceedLimit bool
 	// HeldSince, if set, lets the pool tell the request to wait for a full pod that has its prompt cached. It is when that
 	// wait began, or else the present.
 	HeldSince time.Time

@@ -31,8 +31,8 @@ type Request struct {
 	NoText bool
 	// Streams is true if the response is an event stream.
 	Streams bool
-	// Aside marks a request that takes no slot, such as a metadata lookup.
-	Aside bool
+	// NoSlot marks a request that takes no slot, such as a metadata lookup.
+	NoSlot bool
 	// Replayable marks a stateless request, which may be retried on another pod
 	// if the connection is lost before the first response byte.
 	Replayable bool
@@ -83,22 +83,22 @@ type Request struct {
 	MaxWait time.Duration
 	// Until is the client's deadline, or zero for none. The remaining time is passed on to the pod.
 	Until time.Time
-	// Only, if not empty, lists the only regions that may serve the request.
-	Only []RegionID
+	// AllowedRegions, if not empty, lists the only regions that may serve the request.
+	AllowedRegions []RegionID
 	// Residency further restricts the regions that may serve the request.
 	Residency Residency
 }
 
-// Guest describes a spilled-in request, as asserted by the region that
+// SpilledIn describes a spilled-in request, as asserted by the region that
 // forwarded it.
-type Guest struct {
-	From  RegionID
-	Model ModelName
-	Key   string // ID of the client's API key; empty if none
-	Team  string // that key's team, if any
-	User  string // see Request.User
-	Class Class
-	Same  Fingerprint // model fingerprint that the pod must have; see [Query.Same]
+type SpilledIn struct {
+	From        RegionID
+	Model       ModelName
+	Key         string // ID of the client's API key; empty if none
+	Team        string // that key's team, if any
+	User        string // see Request.User
+	Class       Class
+	Fingerprint Fingerprint // model fingerprint that the pod must have; see [Query.Fingerprint]
 	// Residency is the restriction under which the source chose this region.
 	Residency Residency
 }

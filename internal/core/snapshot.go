@@ -191,8 +191,8 @@ func mergeModel(a, b ModelStatus) ModelStatus {
 	a.NewcomerTokens = max(a.NewcomerTokens, b.NewcomerTokens)
 	a.HeldBack = saturatingAdd(a.HeldBack, b.HeldBack)
 	a.HoldsBack = a.HoldsBack && b.HoldsBack
-	a.Portable = a.Portable && b.Portable
-	a.Anchor = max(a.Anchor, b.Anchor)
+	a.CanForward = a.CanForward && b.CanForward
+	a.StickyShare = max(a.StickyShare, b.StickyShare)
 	tags := slices.Concat(a.Conversing.All(), b.Conversing.All())
 	a.Conversing = NetworkTags{}
 	for _, tag := range slices.Sorted(slices.Values(tags)) { // so that the order of agents does not matter

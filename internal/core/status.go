@@ -191,12 +191,12 @@ type ModelStatus struct {
 	// full, so that the rest is a guess.
 	Proven   MilliSlots `json:"Proven,omitempty"`
 	Unproven bool       `json:"Unproven,omitempty"`
-	// Portable means that the agent sends each request to the region that finishes it soonest, and that many of the model's
+	// CanForward means that the agent sends each request to the region that finishes it soonest, and that many of the model's
 	// requests can go there cheaply.
-	Portable bool `json:"Portable,omitempty"`
-	// Anchor is the share of its clients' load that a portable region wants to forward itself, to keep their conversations on
+	CanForward bool `json:"Portable,omitempty"`
+	// StickyShare is the share of its clients' load that a portable region wants to forward itself, to keep their conversations on
 	// their caches.
-	Anchor Permille `json:"Anchor,omitempty"`
+	StickyShare Permille `json:"Anchor,omitempty"`
 	// Conversing names a few client networks that hold conversations. They stay when directors move other clients by load.
 	Conversing NetworkTags `json:"Conversing,omitzero"`
 	// Follows is set if this entry is derived from that of another model, which it names. It is not gossiped.
@@ -267,8 +267,8 @@ type SpillTarget struct {
 	Status *ModelStatus `json:",omitempty"`
 	// RTT is the round-trip time from the source.
 	RTT Micros `json:",omitempty"`
-	// Helps means that the source may send requests there merely to make them faster, and that they may join its queue.
-	Helps bool `json:",omitempty"`
+	// IsHelper means that the source may send requests there merely to make them faster, and that they may join its queue.
+	IsHelper bool `json:"Helps,omitempty"`
 }
 
 // MaxModels is the maximum number of models with an entry in a status. With 40-byte names such a status is

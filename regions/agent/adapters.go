@@ -17,7 +17,7 @@ func (p *forwarder) Forward(w http.ResponseWriter, r *http.Request, req core.Que
 	if adapter, ok := p.agent.catalog.Load().Adapters[req.Model]; ok {
 		req.Adapter, req.Model, req.Pods = req.Model, adapter.Base, adapter.Pods
 	}
-	if len(req.Only) > 0 || req.Residency != "" {
+	if len(req.AllowedRegions) > 0 || req.Residency != "" {
 		p.agent.restricted.Store(true)
 	}
 	p.Proxy.Forward(w, r, req)

@@ -55,7 +55,7 @@ type Agent struct {
 	peerLinks *link.Links // for the agent's own requests to other regions; nil if standalone
 	gateway   *gateway.Gateway
 	guard     *guard.Guard
-	counts    *quotafile.Keeper // usage of the keys that have fleet-wide limits
+	counts    *quotafile.Store // usage of the keys that have fleet-wide limits
 	server    *http1.Server
 	tls       *admin.LiveTLS
 	admin     *admin.Mux
@@ -109,7 +109,7 @@ type Agent struct {
 
 	inventory     *inventory.Inventory
 	profiles      *profileBook
-	cacheHits     hitrate.Meter
+	cacheHits     hitrate.Tracker
 	catalog       atomic.Pointer[catalog] // replaced under podsMu
 	names         fleetNames
 	newSources    chan []discovery.Source // passes new sources from Reload to discover; capacity 1

@@ -43,7 +43,7 @@ func withAliases(table *names.Table, own *listing.Listing, models []core.ModelSt
 			Name: name, Fingerprint: base.Fingerprint, Pods: base.Pods, Slots: base.Slots, SlotsSource: base.SlotsSource,
 			PoolID: base.PoolID, Wait: base.Wait, TTFT: base.TTFT, Residence: base.Residence,
 			Failing: base.Failing, Speed: base.Speed, StartSpeed: base.StartSpeed, AliasOf: base.Name,
-			Portable: base.Portable, Anchor: base.Anchor, Conversing: base.Conversing,
+			CanForward: base.CanForward, StickyShare: base.StickyShare, Conversing: base.Conversing,
 		}
 		if route := table.Routes()[name]; route != nil && route.Name == name {
 			status.Host = route.Host

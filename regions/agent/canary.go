@@ -24,7 +24,7 @@ type Canary struct {
 // canary is a probe.Prober that sends a synthetic inference request, which makes a pod generate one
 // token.
 type canary struct {
-	generate   func(context.Context, core.Pod, core.ModelName, string) (core.Sight, error)
+	generate   func(context.Context, core.Pod, core.ModelName, string) (core.ObservationKind, error)
 	requestsOn func(core.PodID) int
 	text       string
 	log        *slog.Logger
@@ -36,35 +36,35 @@ type canary struct {
 const defaultCanaryText = "Hello"
 
 // send has the pod generate one token. The result is zero if it is inconclusive.
-func (c *canary) send(ctx context.Context, pod core.Pod, model core.ModelName) (core.Sight, error) {
-	sight, err := c.generate(ctx, pod, model, c.text)
-	if sight == core.SawReady {
+func (c *canary) send(ctx context.Context, pod core.Pod, model core.ModelName) (core.ObservationKind, error) {
+	observed, err := c.generate(ctx, pod, model, c.text)
+	if observed == core.SawReady {
 		c.good.Store(model, true)
 	}
 	if refused, ok := errors.AsType[*triton.StatusError](err); ok && refused.Status == http.StatusBadRequest {
 		// Triton returns 400 both for an invalid request and for a dead backend. If the same
 		// request has succeeded before, it is valid, so the backend must be dead.
 		if _, good := c.good.Load(model); good {
-			sight = core.SawNotReady
+			observed = core.SawNotReady
 		}
 	}
-	return sight, err
+	return observed, err
 }
 
 // Probe implements probe.Prober.
 func (c *canary) Probe(ctx context.Context, pod core.Pod, model core.ModelName) core.Observation {
-	sight, err := c.send(ctx, pod, model)
-	if sight == core.SawTimeout && c.requestsOn(pod.ID) > 0 {
+	observed, err := c.send(ctx, pod, model)
+	if observed == core.SawTimeout && c.requestsOn(pod.ID) > 0 {
 		return core.Observation{} // inconclusive: the canary may have waited behind real work
 	}
-	if sight == 0 && ctx.Err() == nil {
+	if observed == 0 && ctx.Err() == nil {
 		// Warn once per model, since the cause is the same on all of the model's
 		// pods.
 		if _, seen := c.warned.LoadOrStore(model, true); !seen {
 			c.log.Warn("canary probe was inconclusive", "pod", pod.ID, "model", model, "error", err)
 		}
 	}
-	return core.Observation{Pod: pod.ID, Model: model, Sight: sight}
+	return core.Observation{Pod: pod.ID, Model: model, Kind: observed}
 }
 
 // forget frees what is known of removed models.

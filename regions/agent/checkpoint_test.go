@@ -56,7 +56,7 @@ func TestNoResumeOnDifferentCheckpoint(t *testing.T) {
 	m := newMembers(t)
 	o, pods := m.options("eu-west", "llama")
 	o.resumes(t)
-	o.Limits.Rest = testTimeout // allow time for a matching pod to return
+	o.Limits.ResumeWait = testTimeout // allow time for a matching pod to return
 	s := m.start(o, pods)
 	// sees waits for a number of pods in rotation, with the original fingerprint
 	// or, if other is set, a different one.
@@ -132,7 +132,7 @@ func TestResumeInAnotherRegion(t *testing.T) {
 			m := newMembers(t)
 			o, pods := m.options("us-east", "llama")
 			o.resumes(t)
-			o.Limits.Rest = 200 * time.Millisecond
+			o.Limits.ResumeWait = 200 * time.Millisecond
 			here := m.start(o, pods)
 			if !c.same {
 				m.checkpoint = "another"

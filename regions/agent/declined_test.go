@@ -12,7 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
-	"github.com/rhumb-lb/rhumb/regions/agent/forwardtoken"
+	"github.com/rhumb-lb/rhumb/regions/agent/spilltoken"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
@@ -27,7 +27,7 @@ func TestDeclinedSpilloverIsNoFailure(t *testing.T) {
 	for l, _ := eu.pool.Claim(time.Now(), req); l != nil; l, _ = eu.pool.Claim(time.Now(), req) {
 		defer l.Done(time.Now(), core.Outcome{End: core.EndClientGone})
 	}
-	token := forwardtoken.Issue(us.Gossip.Identity, "eu-west", req, time.Now())
+	token := spilltoken.Issue(us.Gossip.Identity, "eu-west", req, time.Now())
 	res, text, err := eu.do(http.MethodPost, eu.url("/v2/models/llama/generate"), unaryPrompt("q", 3), proxy.SpillHeader, token)
 	if err != nil || res.Header.Get(proxy.NotStartedHeader) == "" {
 		t.Fatal(text, err)

@@ -186,13 +186,13 @@ func TestReloadModels(t *testing.T) {
 
 func TestCanaryTimeoutOnABusyPod(t *testing.T) {
 	c := canary{
-		generate: func(context.Context, core.Pod, core.ModelName, string) (core.Sight, error) {
+		generate: func(context.Context, core.Pod, core.ModelName, string) (core.ObservationKind, error) {
 			return core.SawTimeout, context.DeadlineExceeded
 		},
 		requestsOn: func(id core.PodID) int { return map[core.PodID]int{"busy": 1}[id] },
 	}
-	for id, want := range map[core.PodID]core.Sight{"busy": 0, "idle": core.SawTimeout} {
-		if got := c.Probe(t.Context(), core.Pod{ID: id}, "m").Sight; got != want {
+	for id, want := range map[core.PodID]core.ObservationKind{"busy": 0, "idle": core.SawTimeout} {
+		if got := c.Probe(t.Context(), core.Pod{ID: id}, "m").Kind; got != want {
 			t.Errorf("%s pod: saw %v, want %v", id, got, want)
 		}
 	}

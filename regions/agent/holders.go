@@ -19,7 +19,7 @@ func (a *Agent) holdersOf(req *core.Query) names.Holders {
 
 // scopeOf returns the regions that a request's restrictions allow.
 func (a *Agent) scopeOf(req *core.Request) names.Scope {
-	return names.NewScope(req.Only, req.Residency, a.geographies)
+	return names.NewScope(req.AllowedRegions, req.Residency, a.geographies)
 }
 
 // Knows implements place.Spiller. Directors may hear of a model before this agent does, and remember it when it restarts.
@@ -39,7 +39,7 @@ func (s spillover) IsElsewhere(req *core.Query) bool {
 	home := s.agent.opts.Region
 	holders := s.agent.holdersOf(req)
 	onlyOthers := !holders.IsAble(home) && holders.AnyAble()
-	return onlyOthers || slices.Contains(req.Not, home)
+	return onlyOthers || slices.Contains(req.ExcludedRegions, home)
 }
 
 // NoLarger implements place.Directory.
@@ -59,7 +59,7 @@ func (s spillover) NoLarger(now time.Time, req *core.Query, at core.RegionID) (s
 
 // HasOtherHolder implements place.Directory.
 func (s spillover) HasOtherHolder(now time.Time, req core.Query, than core.RegionID) bool {
-	req.Not = append(slices.Clip(req.Not), than)
+	req.ExcludedRegions = append(slices.Clip(req.ExcludedRegions), than)
 	return s.anyServes(now, &req, s.agent.holdersOf(&req).Regions())
 }
 
@@ -68,10 +68,10 @@ func (s spillover) anyServes(now time.Time, req *core.Query, among []core.Region
 	fleet := s.agent.gossip
 	return slices.ContainsFunc(among, func(region core.RegionID) bool {
 		peer := fleet.Snapshot().Region(region)
-		if !spill.MayBeUp(peer, now) || slices.Contains(req.Not, region) {
+		if !spill.MayBeUp(peer, now) || slices.Contains(req.ExcludedRegions, region) {
 			return false
 		}
 		hasPods := roster.HasPods(fleet.Followers(), peer, cmp.Or(req.Adapter, req.Model))
-		return hasPods || req.Aside // which does not wait, and may find a pod that has just started
+		return hasPods || req.NoSlot // which does not wait, and may find a pod that has just started
 	})
 }

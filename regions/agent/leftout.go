@@ -17,12 +17,12 @@ const maxLeftOut = 50
 const noModelList = "it has no /v1/models; add its model to agent.models as the only one that no other pod has, " +
 	"or list it under agent.discovery with its models"
 
-// leftOut lists the pods that get no requests for any model, other than those that are terminating. seats is the pool's state.
-func (a *Agent) leftOut(seats []pool.PodInfo) []backends.LeftOut {
+// leftOut lists the pods that get no requests for any model, other than those that are terminating. known is the pool's state.
+func (a *Agent) leftOut(known []pool.PodInfo) []backends.LeftOut {
 	reasons := a.undiscovered()
 	takes, verdicts := map[core.PodID]bool{}, map[core.PodID]string{}
-	for i := range seats {
-		s := &seats[i]
+	for i := range known {
+		s := &known[i]
 		takes[s.ID], verdicts[s.ID] = takes[s.ID] || s.State.Takes(), s.Why
 	}
 	c := a.catalog.Load()

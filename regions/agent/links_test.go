@@ -298,7 +298,7 @@ func TestSlowAnswerOfAPeerWithoutReceiptsIsNoSlowLink(t *testing.T) {
 
 func TestProbesAreOnlyForMembersAndCountNowhere(t *testing.T) {
 	withLinkedPair(t, nil, func(g *linkedPair) {
-		token := func() string { return g.eu.issueVoucher("us", core.Query{}) }
+		token := func() string { return g.eu.issueSpillToken("us", core.Query{}) }
 		used := token()
 		for _, c := range []struct {
 			name, token  string
@@ -307,7 +307,7 @@ func TestProbesAreOnlyForMembersAndCountNowhere(t *testing.T) {
 			{"a member", used, proxy.MaxProbeBytes, http.StatusNoContent},
 			{"a used token", used, 10, http.StatusNotFound},
 			{"no token", "", 10, http.StatusNotFound},
-			{"a token for another region", g.eu.issueVoucher("tokyo", core.Query{}), 10, http.StatusNotFound},
+			{"a token for another region", g.eu.issueSpillToken("tokyo", core.Query{}), 10, http.StatusNotFound},
 			{"too large", token(), proxy.MaxProbeBytes + 1, http.StatusRequestEntityTooLarge},
 		} {
 			res, text, err := g.us.do(http.MethodPost, g.us.url(proxy.ProbePath), strings.Repeat("x", c.size), proxy.ProbeHeader, c.token)

@@ -34,7 +34,7 @@ func (a *Agent) fetchFromPeer(ctx context.Context, region core.RegionID, path st
 	if err != nil {
 		return nil, err
 	}
-	req.Header.Set(proxy.SpillHeader, a.issueVoucher(region, caller))
+	req.Header.Set(proxy.SpillHeader, a.issueSpillToken(region, caller))
 	res, err := a.peerLinks.To(link.Target{Region: true}).RoundTrip(req)
 	if err != nil {
 		return nil, err

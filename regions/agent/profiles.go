@@ -153,17 +153,17 @@ const (
 
 // check is a round of checks that reads a new model's configuration before it reports the model ready. The first
 // requests would otherwise lack their profile, and a gRPC stream would lack it for as long as it stays open.
-func (r podReader) check(ctx context.Context, pod core.Pod, report func(core.ModelName, core.Sight)) {
+func (r podReader) check(ctx context.Context, pod core.Pod, report func(core.ModelName, core.ObservationKind)) {
 	if !pod.HTTP.IsValid() || len(pod.Models) > maxEarlyModels {
 		r.Check(ctx, pod, report)
 		return
 	}
-	r.Check(ctx, pod, func(name core.ModelName, sight core.Sight) {
-		if _, asked := r.profiles.format(pod.HTTP, name); !asked && sight == core.SawReady {
+	r.Check(ctx, pod, func(name core.ModelName, observed core.ObservationKind) {
+		if _, asked := r.profiles.format(pod.HTTP, name); !asked && observed == core.SawReady {
 			within, cancel := context.WithTimeout(ctx, earlyReadTimeout)
 			defer cancel()
 			_, _ = r.Layout(within, pod.HTTP, name) // package signals tries again, and logs the error
 		}
-		report(name, sight)
+		report(name, observed)
 	})
 }

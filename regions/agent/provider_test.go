@@ -251,7 +251,7 @@ func TestStreamsAreNotResumedAcrossTheProviderBoundary(t *testing.T) {
 		w.(http.Flusher).Flush()
 	})
 	limits := s.opts.Limits
-	limits.Rest = 1
+	limits.ResumeWait = 1
 	s.proxy.SetLimits(limits)
 	res := s.begin("paid", 100_000, "200ms")
 	defer func() { _ = res.Body.Close() }()

@@ -108,7 +108,7 @@ func TestDemandOfARegion(t *testing.T) {
 	us.waitForDemand(6)
 	endEU()
 	eu.waitForDemand(inUse)
-	if in := eu.local.Places.Guests.Counts(); len(in) != 0 {
+	if in := eu.local.Places.SpilledIn.Counts(); len(in) != 0 {
 		t.Errorf("counted as from elsewhere to the end: %v", in)
 	}
 }

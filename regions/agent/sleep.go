@@ -25,7 +25,7 @@ func (a *Agent) letSleep(probes *probe.Options) {
 			}
 		}
 	}
-	a.canary.generate = func(ctx context.Context, pod core.Pod, model core.ModelName, text string) (core.Sight, error) {
+	a.canary.generate = func(ctx context.Context, pod core.Pod, model core.ModelName, text string) (core.ObservationKind, error) {
 		if a.sleepers.phase(pod.ID) != awake {
 			return 0, errMaySleep
 		}
@@ -34,7 +34,7 @@ func (a *Agent) letSleep(probes *probe.Options) {
 }
 
 // checkUnlessAsleep is a round of checks on a pod that may sleep.
-func (a *Agent) checkUnlessAsleep(ctx context.Context, pod core.Pod, report func(core.ModelName, core.Sight)) {
+func (a *Agent) checkUnlessAsleep(ctx context.Context, pod core.Pod, report func(core.ModelName, core.ObservationKind)) {
 	d := demandOnPod{running: a.requestsOn(pod.ID) > 0, queued: a.hasQueued(&pod)}
 	a.sleepers.update(pod.ID, func(s sleeper) sleeper { return s.advance(a.opts.Now(), d) })
 	if a.sleepers.phase(pod.ID) == asleep {
@@ -42,11 +42,11 @@ func (a *Agent) checkUnlessAsleep(ctx context.Context, pod core.Pod, report func
 		return
 	}
 	var passed atomic.Bool
-	a.inventory.Check(ctx, pod, func(model core.ModelName, sight core.Sight) {
-		if sight == core.SawReady {
+	a.inventory.Check(ctx, pod, func(model core.ModelName, observed core.ObservationKind) {
+		if observed == core.SawReady {
 			passed.Store(true)
 		}
-		report(model, sight)
+		report(model, observed)
 	})
 	a.sleepers.update(pod.ID, func(s sleeper) sleeper { return s.afterCheck(a.opts.Now(), passed.Load()) })
 }
@@ -63,7 +63,7 @@ func (a *Agent) hasQueued(pod *core.Pod) bool {
 
 // observe implements proxy.Options.Observe.
 func (a *Agent) observe(obs core.Observation) {
-	if obs.Sight == core.SawServed {
+	if obs.Kind == core.SawServed {
 		a.sleepers.record(a.opts.Now, obs.Pod, sleeper.afterOutput)
 	} else {
 		a.sleepers.record(a.opts.Now, obs.Pod, sleeper.wake)

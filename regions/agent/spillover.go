@@ -11,7 +11,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/core"
-	"github.com/rhumb-lb/rhumb/regions/agent/forwardtoken"
+	"github.com/rhumb-lb/rhumb/regions/agent/spilltoken"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/spill"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
@@ -31,11 +31,11 @@ func (s spillover) Forward(now time.Time, req core.Query) (*place.QueueLease, bo
 	return s.Spiller.Forward(now, req)
 }
 
-// issueVoucher signs a single-use token for a request that spills over to
+// issueSpillToken signs a single-use token for a request that spills over to
 // another region.
-func (a *Agent) issueVoucher(to core.RegionID, req core.Query) string {
+func (a *Agent) issueSpillToken(to core.RegionID, req core.Query) string {
 	req.Model = cmp.Or(req.Adapter, req.Model) // the other region routes by the adapter's name
-	return forwardtoken.Issue(a.gossip.Identity(), to, req, a.opts.Now())
+	return spilltoken.Issue(a.gossip.Identity(), to, req, a.opts.Now())
 }
 
 // spillTLS returns the TLS config for spillover, which presents the region's
@@ -68,13 +68,13 @@ func (o *Options) serverTLS() *tls.Config {
 // spillVerifier returns a function that verifies the token of a request spilled over from another
 // region. The client certificate, which is present unless a load balancer terminates TLS, must
 // belong to the region that signed the token.
-func (a *Agent) spillVerifier(vouchers *forwardtoken.Checker) func(*http.Request, time.Time) (core.Guest, error) {
+func (a *Agent) spillVerifier(tokens *spilltoken.Checker) func(*http.Request, time.Time) (core.SpilledIn, error) {
 	roots := a.opts.Gossip.Roots
 	certs := fleet.NewTokenVerifier(roots)
-	return func(r *http.Request, now time.Time) (core.Guest, error) {
-		v, err := vouchers.Check(strings.Join(r.Header[proxy.SpillHeader], ","), now)
+	return func(r *http.Request, now time.Time) (core.SpilledIn, error) {
+		v, err := tokens.Check(strings.Join(r.Header[proxy.SpillHeader], ","), now)
 		if err != nil || r.TLS == nil || len(r.TLS.PeerCertificates) == 0 {
-			return v.Guest(), err
+			return v.SpilledIn(), err
 		}
 		presented := fleet.PeerDER(r.TLS)
 		peer, err := certs.Cert(presented, now)
@@ -82,11 +82,11 @@ func (a *Agent) spillVerifier(vouchers *forwardtoken.Checker) func(*http.Request
 			peer, err = certs.Cert(presented, fleet.LastValid(presented, roots, now))
 		}
 		if err != nil {
-			return core.Guest{}, err
+			return core.SpilledIn{}, err
 		}
 		if peer.Role != fleet.RoleRegion || peer.Name != string(v.From) {
-			return core.Guest{}, fmt.Errorf("client certificate belongs to %s %q, but the spillover token is from region %q", peer.Role, peer.Name, v.From)
+			return core.SpilledIn{}, fmt.Errorf("client certificate belongs to %s %q, but the spillover token is from region %q", peer.Role, peer.Name, v.From)
 		}
-		return v.Guest(), nil
+		return v.SpilledIn(), nil
 	}
 }

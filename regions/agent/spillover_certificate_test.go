@@ -10,7 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/fleet/certmanagertest"
 	"github.com/rhumb-lb/rhumb/internal/core"
-	"github.com/rhumb-lb/rhumb/regions/agent/forwardtoken"
+	"github.com/rhumb-lb/rhumb/regions/agent/spilltoken"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
@@ -35,7 +35,7 @@ func TestSpilloverConnectionOutlastsItsCertificate(t *testing.T) {
 	}
 	now := start.AddDate(0, 0, 91)
 	first, renewed := issue("eu", start), issue("eu", start.AddDate(0, 0, 60))
-	verify := a.spillVerifier(forwardtoken.NewChecker("us", a.opts.Gossip.Roots))
+	verify := a.spillVerifier(spilltoken.NewChecker("us", a.opts.Gossip.Roots))
 	for name, c := range map[string]struct {
 		connection, token *fleet.Identity
 		accepted          bool
@@ -47,7 +47,7 @@ func TestSpilloverConnectionOutlastsItsCertificate(t *testing.T) {
 	} {
 		chain, _ := x509.ParseCertificates(c.connection.Cert.DER)
 		r := &http.Request{TLS: &tls.ConnectionState{PeerCertificates: chain}, Header: http.Header{}}
-		r.Header.Set(proxy.SpillHeader, forwardtoken.Issue(c.token, "us", core.Query{Request: core.Request{Model: "llama"}}, now))
+		r.Header.Set(proxy.SpillHeader, spilltoken.Issue(c.token, "us", core.Query{Request: core.Request{Model: "llama"}}, now))
 		if _, err := verify(r, now); (err == nil) != c.accepted {
 			t.Errorf("%s: %v", name, err)
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
-	"github.com/rhumb-lb/rhumb/regions/agent/forwardtoken"
+	"github.com/rhumb-lb/rhumb/regions/agent/spilltoken"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
@@ -101,7 +101,7 @@ func TestSpillOverByADirectorsRow(t *testing.T) {
 	eu.checkSpilled("in", 2)
 
 	// One hop and no more: what was spilled once is not spilled again.
-	word := forwardtoken.Issue(eu.opts.Gossip.Identity, "us-east", core.Query{Request: core.Request{Model: "mistral"}}, time.Now())
+	word := spilltoken.Issue(eu.opts.Gossip.Identity, "us-east", core.Query{Request: core.Request{Model: "mistral"}}, time.Now())
 	if res, text := ask(proxy.SpillHeader, word); res.StatusCode != http.StatusServiceUnavailable ||
 		res.Header.Get(proxy.RegionHeader) != "us-east" || res.Header.Get(proxy.NotStartedHeader) == "" {
 		t.Errorf("a request on its second hop: %s from %q: %s", res.Status, res.Header.Get(proxy.RegionHeader), text)
@@ -220,7 +220,7 @@ func TestSettingsLeaveTheLoadToDirectors(t *testing.T) {
 		if err := us.Reload(o); err != nil {
 			t.Fatal(err)
 		}
-		if got := us.Status().Models[0].Portable; got != step.want {
+		if got := us.Status().Models[0].CanForward; got != step.want {
 			t.Errorf("%+v: portable is %t", step, got)
 		}
 	}

@@ -56,15 +56,15 @@ func (a *Agent) sendCanary(ctx context.Context, c pool.Canary) {
 		a.pool.CanaryDone(a.opts.Now(), c, 0) // its timeout would say nothing, and a proxy may pay for it
 		return
 	}
-	sight, err := a.canary.send(timed, c.Pod, c.Model)
+	observed, err := a.canary.send(timed, c.Pod, c.Model)
 	if ctx.Err() != nil {
 		return // the result reflects the agent's shutdown
 	}
 	if refused, ok := errors.AsType[*triton.StatusError](err); ok && resume.NewPodError(refused.Message).Retryable && !engine.SaysFull(refused.Message) {
-		sight = core.SawNotReady // Triton reports a dead engine with status 400
+		observed = core.SawNotReady // Triton reports a dead engine with status 400
 	}
-	a.log.Debug("sent a canary on suspicion", "pod", c.Pod.ID, "model", c.Model, "result", sight, "error", err)
-	a.pool.CanaryDone(a.opts.Now(), c, sight)
+	a.log.Debug("sent a canary on suspicion", "pod", c.Pod.ID, "model", c.Model, "result", observed, "error", err)
+	a.pool.CanaryDone(a.opts.Now(), c, observed)
 }
 
 // logFailing logs the models that have begun or ceased to fail or to be silent. was holds their last condition, and is

@@ -24,7 +24,7 @@ type verdicts struct {
 	setOut func(core.PodID, core.ModelName, bool)
 
 	mu   sync.Mutex // also orders the calls of setOut
-	last map[core.Seat]standing
+	last map[core.BackendID]standing
 }
 
 // standing is the part of a verdict whose change is worth a log line.
@@ -50,7 +50,7 @@ func (v *verdicts) update(now time.Time) {
 	defer v.mu.Unlock()
 	known := 0
 	for i := range pods {
-		at := core.Seat{Pod: pods[i].ID, Model: pods[i].Model}
+		at := core.BackendID{Pod: pods[i].ID, Model: pods[i].Model}
 		last, seen := v.last[at]
 		if !seen {
 			continue
@@ -62,11 +62,11 @@ func (v *verdicts) update(now time.Time) {
 	if known == len(v.last) {
 		return
 	}
-	current := make(map[core.Seat]bool, len(pods))
+	current := make(map[core.BackendID]bool, len(pods))
 	for i := range pods {
-		current[core.Seat{Pod: pods[i].ID, Model: pods[i].Model}] = true
+		current[core.BackendID{Pod: pods[i].ID, Model: pods[i].Model}] = true
 	}
-	maps.DeleteFunc(v.last, func(at core.Seat, _ standing) bool { return !current[at] })
+	maps.DeleteFunc(v.last, func(at core.BackendID, _ standing) bool { return !current[at] })
 }
 
 // reportSlowPods names the slow pods among the agent's problems, which rhumb status shows.
@@ -84,13 +84,13 @@ func (v *verdicts) reportSlowPods(pods []pool.PodInfo) {
 }
 
 // follow follows a change to one pod at once.
-func (v *verdicts) follow(now time.Time, at core.Seat) {
+func (v *verdicts) follow(now time.Time, at core.BackendID) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.followLocked(now, at)
 }
 
-func (v *verdicts) followLocked(now time.Time, at core.Seat) {
+func (v *verdicts) followLocked(now time.Time, at core.BackendID) {
 	p, known := v.pool.Pod(at.Pod, at.Model)
 	if !known {
 		return
@@ -126,7 +126,7 @@ func (a *Agent) podChecked(pod core.PodID, model core.ModelName, checks verdict.
 	if restarted := a.pool.SetChecks(now, pod, model, checks); restarted {
 		a.signals.Changed(pod, model, core.PodGone)
 	}
-	a.verdicts.follow(now, core.Seat{Pod: pod, Model: model})
+	a.verdicts.follow(now, core.BackendID{Pod: pod, Model: model})
 	if checks.Pass() {
 		a.signals.Changed(pod, model, core.PodReady)
 	}

@@ -21,7 +21,7 @@ func TestVerdictsAreLoggedOnceAndPassedOn(t *testing.T) {
 	}}
 	now, out, p := time.Unix(100, 0), false, pool.New(pool.DefaultOptions())
 	v := &verdicts{
-		pool: p, log: slog.New(slog.NewTextHandler(&log, withoutTime)), last: map[core.Seat]standing{},
+		pool: p, log: slog.New(slog.NewTextHandler(&log, withoutTime)), last: map[core.BackendID]standing{},
 		setOut: func(_ core.PodID, _ core.ModelName, is bool) { out = is },
 	}
 	want := func(line string, wantOut bool) {
@@ -37,7 +37,7 @@ func TestVerdictsAreLoggedOnceAndPassedOn(t *testing.T) {
 	}
 	check := func(c verdict.Checks) {
 		p.SetChecks(now, "a", "m", c)
-		v.follow(now, core.Seat{Pod: "a", Model: "m"})
+		v.follow(now, core.BackendID{Pod: "a", Model: "m"})
 	}
 	p.SetPods(now, []core.Pod{{ID: "a", Models: []core.PodModel{{Name: "m", Slots: 1}}}})
 	want("", false)

@@ -22,9 +22,9 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/transport/guard"
 	"github.com/rhumb-lb/rhumb/internal/transport/http1"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
-	"github.com/rhumb-lb/rhumb/regions/agent/forwardtoken"
 	"github.com/rhumb-lb/rhumb/regions/agent/probe"
 	"github.com/rhumb-lb/rhumb/regions/agent/signals"
+	"github.com/rhumb-lb/rhumb/regions/agent/spilltoken"
 	"github.com/rhumb-lb/rhumb/regions/engines/inventory"
 	"github.com/rhumb-lb/rhumb/regions/engines/provider"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
@@ -192,7 +192,7 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	to.Dial = o.Dial
 	if !o.Standalone {
 		to.Dial = withPublishedAddrs(o.Dial, a.gossip.Snapshot)
-		to.Vouch = a.issueVoucher
+		to.SpillToken = a.issueSpillToken
 		to.BlockedHolders = a.spill.BlockedHolders
 		to.SpillTLS = a.spillTLS()
 		a.peerLinks = link.New(link.Options{Dial: to.Dial, Timeout: to.Limits.Dial, TLS: to.SpillTLS, Now: o.Now})
@@ -215,7 +215,7 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	to.Logger = parts
 	to.Registry = o.Registry
 	a.proxy = proxy.New(to)
-	a.verdicts = &verdicts{pool: a.pool, log: a.log, setOut: a.proxy.PodOut, last: map[core.Seat]standing{}}
+	a.verdicts = &verdicts{pool: a.pool, log: a.log, setOut: a.proxy.PodOut, last: map[core.BackendID]standing{}}
 	gw := gateway.DefaultOptions(a.newForwarder())
 	gw.Ready = a.ready
 	gw.Health = a.checkHealth
@@ -240,7 +240,7 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	gw.Logger = parts
 	gw.Registry = o.Registry
 	if !o.Standalone {
-		gw.Guest = a.spillVerifier(forwardtoken.NewChecker(o.Region, o.Gossip.Roots))
+		gw.VerifySpill = a.spillVerifier(spilltoken.NewChecker(o.Region, o.Gossip.Roots))
 		gw.Check = checkpass.NewChecker(o.Region, o.Gossip.Roots).Check
 		gw.Geographies, gw.BoundHosts = a.geographies, a.boundHosts.get
 		gw.LedgerWait = ledgerWait

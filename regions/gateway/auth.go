@@ -166,7 +166,7 @@ func (g *Gateway) identify(policy *accessPolicy, inbound *requestState, r *http.
 	if _, ok := r.Header[spillHeader]; !ok {
 		return g.authenticate(policy, inbound, r, path, sealed)
 	}
-	guest, err := g.opts.Guest(r, inbound.begun)
+	spilled, err := g.opts.VerifySpill(r, inbound.begun)
 	if err != nil {
 		g.metrics.badSpillTokens.Inc()
 		g.badSpillToken.Do(func() {
@@ -179,16 +179,16 @@ func (g *Gateway) identify(policy *accessPolicy, inbound *requestState, r *http.
 		return errKeysPending
 	}
 	if policy.keys != nil {
-		inbound.key = policy.named(guest.Key, inbound.begun)
+		inbound.key = policy.named(spilled.Key, inbound.begun)
 		if inbound.key == nil {
 			return notStarted("the spillover request's API key is not configured in this region")
 		}
-		if isSubject(guest.Key) { // only the source region knows its grant
-			inbound.key.Team = guest.Team
-			inbound.key.Limits = policy.tokens.HighestLimits(guest.Key)
+		if isSubject(spilled.Key) { // only the source region knows its grant
+			inbound.key.Team = spilled.Team
+			inbound.key.Limits = policy.tokens.HighestLimits(spilled.Key)
 		}
 	}
-	inbound.spilled = guest
+	inbound.spilled = spilled
 	if value := r.Header.Get("X-Forwarded-For"); core.ParseHop(value).IsValid() {
 		inbound.client = core.ParseHop(value)
 	}

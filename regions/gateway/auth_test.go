@@ -46,8 +46,8 @@ func TestRegionRestrictedKeys(t *testing.T) {
 		if res.StatusCode != want || want == 421 && !strings.Contains(body, "served in eu-west, eu-north only") {
 			t.Errorf("%s: %d: %s", here, res.StatusCode, body)
 		}
-		if want == 200 && !slices.Equal(d.notes.reqs[0].Only, []core.RegionID{"eu-west", "eu-north"}) {
-			t.Errorf("it may be sent to %v", d.notes.reqs[0].Only)
+		if want == 200 && !slices.Equal(d.notes.reqs[0].AllowedRegions, []core.RegionID{"eu-west", "eu-north"}) {
+			t.Errorf("it may be sent to %v", d.notes.reqs[0].AllowedRegions)
 		}
 	}
 }

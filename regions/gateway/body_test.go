@@ -78,7 +78,7 @@ func TestModelRoutes(t *testing.T) {
 	for _, path := range []string{"/v1/responses", "/v1/messages", "/v1/messages/count_tokens", "/v1/rerank", "/v2/rerank", "/v1/audio/speech", "/tokenize", "/score"} {
 		_, text := d.post(path, strings.NewReader(`{"model":"llama"}`))
 		got := pods.last()
-		if !strings.HasPrefix(text, path+" ") || got.Frontend != core.OpenAI || got.Aside != strings.Contains(path, "token") || got.Replayable == (path == "/score") {
+		if !strings.HasPrefix(text, path+" ") || got.Frontend != core.OpenAI || got.NoSlot != strings.Contains(path, "token") || got.Replayable == (path == "/score") {
 			t.Errorf("%s: %s, %+v", path, text, got)
 		}
 	}

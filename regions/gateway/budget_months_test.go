@@ -59,7 +59,7 @@ const (
 // member is one run of an agent or of the director.
 type member struct {
 	name    string
-	counts  *quotafile.Keeper
+	counts  *quotafile.Store
 	gateway *gateway.Gateway
 	open    int // requests
 	killed  bool

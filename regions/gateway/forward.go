@@ -71,7 +71,7 @@ func (g *Gateway) plan(policy *accessPolicy, inbound *requestState, r *http.Requ
 	}
 	g.countPassed(inbound, inbound.routing.choice)
 	first := g.planLegs(inbound, req)
-	mayMove := inbound.routing.route != nil && !req.Aside && isStateless(req.State) && inbound.continues == resumeoffer.Offer{}
+	mayMove := inbound.routing.route != nil && !req.NoSlot && isStateless(req.State) && inbound.continues == resumeoffer.Offer{}
 	engineResolves := inbound.routing.route == nil && inbound.route.isOllamaSpelling(inbound.asked, inbound.route.model)
 	keepsName := inbound.asked == "" || engineResolves
 	unchanged := keepsName && inbound.resort == nil && inbound.routing.stored.engine == "" && !g.addsModel(inbound, r)

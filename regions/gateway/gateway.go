@@ -138,9 +138,9 @@ type Options struct {
 	CacheAware func(core.ModelName) bool
 	// HashPrompts sets [core.Request.Blocks] for the prompts of all models.
 	HashPrompts bool
-	// Guest verifies the Rhumb-Spill token of a request spilled over from another
+	// VerifySpill verifies the Rhumb-Spill token of a request spilled over from another
 	// region. If it is nil, all such requests are rejected.
-	Guest func(r *http.Request, now time.Time) (core.Guest, error)
+	VerifySpill func(r *http.Request, now time.Time) (core.SpilledIn, error)
 	// Check verifies the pass of an operator's test request, and returns its model. If it is nil, passes are ignored.
 	Check func(pass string, now time.Time) (core.ModelName, error)
 	// Redeem decrypts the ticket that the HTTP redirector added to a request and
@@ -217,8 +217,8 @@ func (o Options) withDefaults() Options {
 	if o.Affinity == nil {
 		o.Affinity = func(core.ModelName) core.Affinity { return core.Affinity{} }
 	}
-	if o.Guest == nil {
-		o.Guest = func(*http.Request, time.Time) (core.Guest, error) { return core.Guest{}, errNoSpillover }
+	if o.VerifySpill == nil {
+		o.VerifySpill = func(*http.Request, time.Time) (core.SpilledIn, error) { return core.SpilledIn{}, errNoSpillover }
 	}
 	if o.Arrived == nil {
 		o.Arrived = func(*http.Request, core.Request, bool) {}
@@ -540,34 +540,34 @@ func (g *Gateway) request(inbound *requestState, r *http.Request) core.Query {
 	state := inbound.state.of(inbound.route)
 	req := core.Query{
 		Request: core.Request{
-			MaxTokens:   inbound.fields.MaxTokens(),
-			State:       state,
-			Model:       inbound.route.model,
-			IsListed:    inbound.names.Model(inbound.route.model) != nil,
-			Version:     inbound.modelVersion(),
-			Client:      inbound.client,
-			URI:         r.RequestURI,
-			Frontend:    inbound.route.frontend,
-			Engine:      inbound.route.engine,
-			Aside:       inbound.route.takesNoSlot() || inbound.rec.IsCheck,
-			NoText:      inbound.route.asksNoLLM(),
-			Class:       inbound.class,
-			UsesReserve: inbound.usesReserve,
-			MaxWait:     inbound.maxWait,
-			Until:       inbound.deadline(),
-			Replayable:  inbound.route.replayable(g.opts.Generates) && state.Kind != core.StateSequence,
-			Streams:     inbound.streams || inbound.route.name == routeGenerateStream || inbound.route.name == callStreamInfer,
-			From:        inbound.spilled.From,
-			Key:         keyLabel(inbound.key),
-			User:        inbound.user,
-			Team:        g.tariffOf(inbound).team(),
-			Controls:    g.policy.Load().controls,
-			Only:        inbound.key.Bound(),
-			Residency:   g.spillResidency(inbound),
-			OutOfReach:  !inbound.isSpilledIn() && g.isOutOfReach(inbound, inbound.route.model),
+			MaxTokens:      inbound.fields.MaxTokens(),
+			State:          state,
+			Model:          inbound.route.model,
+			IsListed:       inbound.names.Model(inbound.route.model) != nil,
+			Version:        inbound.modelVersion(),
+			Client:         inbound.client,
+			URI:            r.RequestURI,
+			Frontend:       inbound.route.frontend,
+			Engine:         inbound.route.engine,
+			NoSlot:         inbound.route.takesNoSlot() || inbound.rec.IsCheck,
+			NoText:         inbound.route.asksNoLLM(),
+			Class:          inbound.class,
+			UsesReserve:    inbound.usesReserve,
+			MaxWait:        inbound.maxWait,
+			Until:          inbound.deadline(),
+			Replayable:     inbound.route.replayable(g.opts.Generates) && state.Kind != core.StateSequence,
+			Streams:        inbound.streams || inbound.route.name == routeGenerateStream || inbound.route.name == callStreamInfer,
+			From:           inbound.spilled.From,
+			Key:            keyLabel(inbound.key),
+			User:           inbound.user,
+			Team:           g.tariffOf(inbound).team(),
+			Controls:       g.policy.Load().controls,
+			AllowedRegions: inbound.key.Bound(),
+			Residency:      g.spillResidency(inbound),
+			OutOfReach:     !inbound.isSpilledIn() && g.isOutOfReach(inbound, inbound.route.model),
 		},
-		Affinity: affinityOf(g.opts.Affinity(inbound.route.model), r, inbound.client, keyLabel(inbound.key), inbound.prompt),
-		Same:     cmp.Or(inbound.spilled.Same, inbound.continues.Weights),
+		Affinity:    affinityOf(g.opts.Affinity(inbound.route.model), r, inbound.client, keyLabel(inbound.key), inbound.prompt),
+		Fingerprint: cmp.Or(inbound.spilled.Fingerprint, inbound.continues.Weights),
 	}
 	if inbound.takesSalt() {
 		req.CacheSalt = inbound.fields.Salt()

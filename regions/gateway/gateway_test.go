@@ -207,7 +207,7 @@ func TestForwardedRequestAttributes(t *testing.T) {
 	} {
 		d.notes.reqs = nil
 		d.do(tt.method, tt.path)
-		want := core.Query{Request: core.Request{Model: tt.model, IsListed: tt.model != "nope", Client: netip.MustParseAddr("127.0.0.1"), URI: tt.path, Replayable: tt.replayable, Streams: tt.streams, Aside: tt.aside}}
+		want := core.Query{Request: core.Request{Model: tt.model, IsListed: tt.model != "nope", Client: netip.MustParseAddr("127.0.0.1"), URI: tt.path, Replayable: tt.replayable, Streams: tt.streams, NoSlot: tt.aside}}
 		if strings.Contains(tt.path, "/versions/1/") {
 			want.Version = 1
 		}

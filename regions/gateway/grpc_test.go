@@ -125,7 +125,7 @@ func TestCalls(t *testing.T) {
 		t.Error(err)
 	}
 	cancel()
-	if got := pods.last(); !got.Aside || got.Model != "llama" || got.MaxWait <= 50*time.Second || got.MaxWait > time.Minute {
+	if got := pods.last(); !got.NoSlot || got.Model != "llama" || got.MaxWait <= 50*time.Second || got.MaxWait > time.Minute {
 		t.Errorf("ModelReady within a minute: %+v", got)
 	}
 	for name, call := range map[string]func() error{
@@ -142,7 +142,7 @@ func TestCalls(t *testing.T) {
 			return err
 		},
 	} {
-		if err := call(); err != nil || !pods.last().Aside || !strings.HasSuffix(pods.last().URI, name) {
+		if err := call(); err != nil || !pods.last().NoSlot || !strings.HasSuffix(pods.last().URI, name) {
 			t.Errorf("%s: %v, %+v", name, err, pods.last())
 		}
 	}

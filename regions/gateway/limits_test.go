@@ -39,8 +39,8 @@ func newLimitedGateway(t *testing.T, limits quota.Limits) *limitedGateway {
 	g.pod = func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusOK) }
 	o := gateway.DefaultOptions(limitedPod(func(w http.ResponseWriter, r *http.Request) { g.pod(w, r) }))
 	o.Policy.Keys, o.Now = keys, func() time.Time { return g.now }
-	o.Guest = func(*http.Request, time.Time) (core.Guest, error) {
-		return core.Guest{From: "us", Model: "llama", Key: "team"}, nil
+	o.VerifySpill = func(*http.Request, time.Time) (core.SpilledIn, error) {
+		return core.SpilledIn{From: "us", Model: "llama", Key: "team"}, nil
 	}
 	g.Gateway = gateway.New(o)
 	return g

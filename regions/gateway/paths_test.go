@@ -55,8 +55,8 @@ func TestTextCountsInEachServersFields(t *testing.T) {
 		"/v1/ranking": "passages", "/v1/systemone": "state", "/v1/decisions": "questions", "/v1/images/generations": "prompt",
 	} {
 		e.send("", "POST "+path, `{"model":"v1","query":"a","`+field+`":["`+text+`"]}`)
-		if req := e.reqs[len(e.reqs)-1]; req.PromptBytes < len(text) || req.Aside != (path == "/tokenize") {
-			t.Errorf("%s: %d bytes count; without a slot: %t", path, req.PromptBytes, req.Aside)
+		if req := e.reqs[len(e.reqs)-1]; req.PromptBytes < len(text) || req.NoSlot != (path == "/tokenize") {
+			t.Errorf("%s: %d bytes count; without a slot: %t", path, req.PromptBytes, req.NoSlot)
 		}
 	}
 }

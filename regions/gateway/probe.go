@@ -16,7 +16,7 @@ const probeTimeout = localWriteTimeout
 // health check. To other clients its path looks unknown.
 func (g *Gateway) serveProbe(inbound *requestState, r *http.Request) error {
 	r.Header[spillHeader] = r.Header[proxy.ProbeHeader]
-	if _, err := g.opts.Guest(r, inbound.begun); err != nil {
+	if _, err := g.opts.VerifySpill(r, inbound.begun); err != nil {
 		return unknownPath()
 	}
 	guard.ForPeer(r.Context())

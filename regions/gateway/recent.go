@@ -9,7 +9,7 @@ import (
 
 // remember adds a request that has ended to the recent ones. keep says whether it gets a record.
 func (g *Gateway) remember(inbound *requestState, model string, keep bool) {
-	inbound.rec.Aside = inbound.route.takesNoSlot()
+	inbound.rec.NoSlot = inbound.route.takesNoSlot()
 	inbound.rec.LowPriority = inbound.class == core.ClassLow
 	g.recent.Add(&inbound.rec, model, keep)
 	g.countUse(inbound, &inbound.rec.Record)

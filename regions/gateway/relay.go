@@ -76,7 +76,7 @@ func (h relay) describe(inbound *requestState, r *http.Request) (core.Query, err
 	}
 	if err != nil || inbound.route.isLocal() {
 		safe := err == nil || r.Method == http.MethodGet || r.Method == http.MethodOptions
-		return core.Query{Request: core.Request{Frontend: shape.FrontendOf(r), Aside: safe, Replayable: safe, Residency: inbound.residency}}, nil
+		return core.Query{Request: core.Request{Frontend: shape.FrontendOf(r), NoSlot: safe, Replayable: safe, Residency: inbound.residency}}, nil
 	}
 	if err := inbound.parseOptions(r.Header); err != nil {
 		return core.Query{}, err
@@ -87,9 +87,9 @@ func (h relay) describe(inbound *requestState, r *http.Request) (core.Query, err
 		return core.Query{}, err
 	}
 	req := g.request(inbound, r)
-	req.Same = core.Fingerprint{}
+	req.Fingerprint = core.Fingerprint{}
 	state := req.State
 	stateful := inbound.fields.Background || state.ID != "" && (state.Kind != core.StateRequest || !state.Creates)
-	req.Replayable = (req.Replayable || req.Aside) && !stateful
+	req.Replayable = (req.Replayable || req.NoSlot) && !stateful
 	return req, nil
 }

@@ -33,7 +33,7 @@ type requestState struct {
 	permit      permit
 	user        string            // empty unless that key names its users
 	tokens      [2]string         // the credentials that gave that key; empty for a spilled request and the default key
-	spilled     core.Guest        // From is set if another region spilled the request over
+	spilled     core.SpilledIn    // From is set if another region spilled the request over
 	continues   resumeoffer.Offer // of the stream that the client continues, if any
 	mover       *mover            // nil unless the client can move the request to another region
 	route       route

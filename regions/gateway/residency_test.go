@@ -62,8 +62,8 @@ func TestResidency(t *testing.T) {
 						"near.example.test": "@berlin,@paris", "far.example.test": "@paris", core.UnlistedHost: confined,
 					}, !c.unknownHosts
 				},
-				Guest: func(*http.Request, time.Time) (core.Guest, error) {
-					return core.Guest{From: "paris", Model: "llama", Key: "any", Residency: c.spilled}, nil
+				VerifySpill: func(*http.Request, time.Time) (core.SpilledIn, error) {
+					return core.SpilledIn{From: "paris", Model: "llama", Key: "any", Residency: c.spilled}, nil
 				},
 			})
 			r, w := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/v1/completions", strings.NewReader(`{"model":"llama"}`)), httptest.NewRecorder()

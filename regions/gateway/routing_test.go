@@ -194,8 +194,8 @@ func TestKeyRestrictionsHoldThroughRoutes(t *testing.T) {
 		}
 	}
 	for _, req := range e.reqs {
-		if req.Key == "eu" && !slices.Equal(req.Only, eu.Regions) {
-			t.Errorf("the request for %s may go to the regions %v", req.Model, req.Only)
+		if req.Key == "eu" && !slices.Equal(req.AllowedRegions, eu.Regions) {
+			t.Errorf("the request for %s may go to the regions %v", req.Model, req.AllowedRegions)
 		}
 	}
 	if w := e.send("alias", "GET /v1/models/chat", ""); !strings.Contains(w.Body.String(), `"id":"chat"`) {

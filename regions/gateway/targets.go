@@ -53,7 +53,7 @@ func (g *Gateway) isUp(inbound *requestState, t names.Target) bool {
 func (g *Gateway) needsOf(inbound *requestState, t names.Target) core.Query {
 	return core.Query{Request: core.Request{
 		Model: t.Model, Version: inbound.versionAt(t), Frontend: inbound.route.frontend, Engine: inbound.route.engine,
-		Key: keyLabel(inbound.key), Team: g.tariffOf(inbound).team(), Only: inbound.key.Bound(), Residency: g.spillResidency(inbound),
+		Key: keyLabel(inbound.key), Team: g.tariffOf(inbound).team(), AllowedRegions: inbound.key.Bound(), Residency: g.spillResidency(inbound),
 	}}
 }
 

@@ -51,8 +51,8 @@ func TestWhereARequestNamesItsUser(t *testing.T) {
 		var recorded string
 		g := gateway.New(gateway.Options{
 			Forward: userEcho{}, Policy: gateway.Policy{Keys: keys}, Record: func(r *usage.Record) { recorded = r.User },
-			Guest: func(*http.Request, time.Time) (core.Guest, error) {
-				return core.Guest{From: "eu", Model: "llama", Key: "app", User: "guest"}, nil
+			VerifySpill: func(*http.Request, time.Time) (core.SpilledIn, error) {
+				return core.SpilledIn{From: "eu", Model: "llama", Key: "app", User: "guest"}, nil
 			},
 		})
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, c.path, strings.NewReader(`{"model":"llama",`+c.members+"}"))

@@ -27,11 +27,11 @@ import (
 
 // wire is a gateway and proxy in front of a recording pod, driven with raw bytes.
 type wire struct {
-	tb     testing.TB
-	addr   string
-	mu     sync.Mutex
-	heard  []string // method, path and body received by the pod
-	sights []string
+	tb           testing.TB
+	addr         string
+	mu           sync.Mutex
+	heard        []string // method, path and body received by the pod
+	observations []string
 }
 
 func newWire(tb testing.TB) *wire {
@@ -59,8 +59,8 @@ func newWire(tb testing.TB) *wire {
 	o.Observe = func(seen core.Observation) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if seen.Sight != core.SawServed {
-			w.sights = append(w.sights, seen.Sight.String())
+		if seen.Kind != core.SawServed {
+			w.observations = append(w.observations, seen.Kind.String())
 		}
 	}
 	forward := proxy.New(o)
@@ -140,8 +140,8 @@ func TestPayloads(t *testing.T) {
 			if got := strings.Join(w.heard, "|"); got != p.Heard {
 				t.Errorf("the pod received %q, want %q", got, p.Heard)
 			}
-			if len(w.sights) != 0 {
-				t.Errorf("saw %v of a pod that did nothing wrong", w.sights)
+			if len(w.observations) != 0 {
+				t.Errorf("saw %v of a pod that did nothing wrong", w.observations)
 			}
 		})
 	}

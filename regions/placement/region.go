@@ -53,7 +53,7 @@ type Region struct {
 	Copies  evict.Budgets
 
 	futility    retry.Futility
-	spilledIn   place.Guests
+	spilledIn   place.SpilledIn
 	emptying    atomic.Bool
 	queueLimits atomic.Pointer[admit.Options]
 }
@@ -74,7 +74,7 @@ func New(o Options) *Region {
 		fleet.Region, fleet.Prefixes = o.ID, &r.Prefixes
 		r.Spill = spill.New(fleet)
 	}
-	r.Places = place.Places{Region: o.ID, Pool: r.Pool, Guests: &r.spilledIn, Emptying: &r.emptying}
+	r.Places = place.Places{Region: o.ID, Pool: r.Pool, SpilledIn: &r.spilledIn, Emptying: &r.emptying}
 	return r
 }
 
@@ -97,8 +97,8 @@ func (r *Region) SetQueueLimits(o admit.Options) {
 
 // Limits bound the attempts of one request.
 type Limits struct {
-	// Rest is how long an interrupted response waits for a pod that can resume it.
-	Rest time.Duration
+	// ResumeWait is how long an interrupted response waits for a pod that can resume it.
+	ResumeWait time.Duration
 	// Replays and Misses are the most retries of a request that may have started, and of one that has not.
 	Replays, Misses int
 }
@@ -106,7 +106,7 @@ type Limits struct {
 // Prepare sets up the search and the retry policy of a new request. The caller owns all three values, so that they need no
 // allocation of their own.
 func (r *Region) Prepare(query *core.Query, search *place.Search, policy *retry.Policy, l Limits) {
-	*search = place.Search{Places: &r.Places, Query: query, Rest: l.Rest}
+	*search = place.Search{Places: &r.Places, Query: query, ResumeWait: l.ResumeWait}
 	policy.Search, policy.Futility = search, &r.futility
 	policy.Tries = retry.Tries{Budgets: &r.Retries, Model: query.Model, Replays: l.Replays, Misses: l.Misses}
 }

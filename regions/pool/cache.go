@@ -16,13 +16,13 @@ import (
 
 // cache is what an agent knows about a pod's prefix cache.
 type cache struct {
-	reported  int64            // the cache's size in tokens, as the engine last reported it
-	isOff     bool             // the engine last reported that it caches no prompts
-	owner     *backend         // of the backends that share this cache, the one whose meter measures it
-	meter     *cachesize.Meter // measures the cache's real size; nil until the engine reports on its cache
+	reported  int64                // the cache's size in tokens, as the engine last reported it
+	isOff     bool                 // the engine last reported that it caches no prompts
+	owner     *backend             // of the backends that share this cache, the one whose meter measures it
+	meter     *cachesize.Estimator // measures the cache's real size; nil until the engine reports on its cache
 	retention prefix.Retention
 	recent    prefix.RecentText
-	book      cachedtokens.Book
+	book      cachedtokens.Estimator
 	salts     *saltcheck.Checks // of the engine's current process
 	lastSent  time.Time         // when this agent last sent the pod a prompt
 	emptied   time.Time         // when the engine last started or loaded another version
@@ -43,7 +43,7 @@ func (c *cache) forget() { *c = cache{emptied: c.emptied, book: c.book, salts: n
 
 // sharedMeter returns the meter that measures the cache's size, which may be that of another backend. It returns nil if
 // there is none.
-func (c *cache) sharedMeter() *cachesize.Meter {
+func (c *cache) sharedMeter() *cachesize.Estimator {
 	if c.owner == nil {
 		return nil
 	}
@@ -101,7 +101,7 @@ func (b *backend) applyCacheFacts(now time.Time, f *core.Facts) {
 		return
 	}
 	if c.meter == nil {
-		c.meter = new(cachesize.Meter)
+		c.meter = new(cachesize.Estimator)
 	}
 	if estimate := b.model.caches.sizeFor(f.CacheTokens); estimate != c.meter.Estimate {
 		c.meter.Empty()

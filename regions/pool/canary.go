@@ -67,19 +67,19 @@ type modelCanaries struct {
 
 func (c *modelCanaries) suspect() { c.suspected = true }
 
-// finish records sight, the result of a canary, and reports whether the canary failed. After a failure the model stays under
+// finish records observed, the result of a canary, and reports whether the canary failed. After a failure the model stays under
 // suspicion, and further canaries follow at once, until one does not fail, the breaker is open, or more than
 // [sender.PerSender] have failed in a row.
-func (c *modelCanaries) finish(now time.Time, sight core.Sight, isBreakerOpen bool) (failed bool) {
+func (c *modelCanaries) finish(now time.Time, observed core.ObservationKind, isBreakerOpen bool) (failed bool) {
 	c.running = false
-	failed = sight != 0 && sight != core.SawReady && sight != core.SawTimeout // a timeout may only mean a long queue
+	failed = observed != 0 && observed != core.SawReady && observed != core.SawTimeout // a timeout may only mean a long queue
 	c.suspected = failed && !isBreakerOpen && c.failed < sender.PerSender
 	if !c.suspected {
 		c.next = now.Add(canaryPause)
 	}
 	if failed {
 		c.failed++
-	} else if sight != core.SawTimeout {
+	} else if observed != core.SawTimeout {
 		c.failed = 0
 	}
 	return failed
@@ -141,28 +141,28 @@ func (m *model) nextToCheck(now time.Time) *backend {
 	return nil
 }
 
-// CanaryDone records a canary's result, which confirms or clears the suspicion of its pod or model. sight is
+// CanaryDone records a canary's result, which confirms or clears the suspicion of its pod or model. observed is
 // [core.SawReady] if the pod generated a token, zero if the result is inconclusive, and otherwise the kind of failure.
-func (p *Pool) CanaryDone(now time.Time, c Canary, sight core.Sight) {
+func (p *Pool) CanaryDone(now time.Time, c Canary, observed core.ObservationKind) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	b := c.backend
 	p.models.wakeBackend(b)
 	b.watchProgress(now, 0)
-	if sight == core.SawTimeout && (b.stall.lastOutput.After(c.began) || b.explainsSilence(now)) {
-		sight = 0 // the pod is busy
+	if observed == core.SawTimeout && (b.stall.lastOutput.After(c.began) || b.explainsSilence(now)) {
+		observed = 0 // the pod is busy
 	}
-	if sight == core.SawReady {
+	if observed == core.SawReady {
 		b.recordOvertaking(c.held, c.ended)
 	}
-	b.applyCanary(now, sight, &p.events)
-	if sight == core.SawTimeout {
+	b.applyCanary(now, observed, &p.events)
+	if observed == core.SawTimeout {
 		b.checkHung(now, c, &p.events)
 	}
 	switch {
 	case c.forModel:
-		b.model.applyCanary(now, sight, &p.events)
-	case sight == 0 && !b.stall.stalled:
+		b.model.applyCanary(now, observed, &p.events)
+	case observed == 0 && !b.stall.stalled:
 		b.stall.canary.finish(now, suspectSilence) // wait as long as if the canary had ended the silence
 	default:
 		b.stall.canary.finish(now, canaryPause)
@@ -170,18 +170,18 @@ func (p *Pool) CanaryDone(now time.Time, c Canary, sight core.Sight) {
 }
 
 // applyCanary decides from a canary's result whether a pod has stalled.
-func (b *backend) applyCanary(now time.Time, sight core.Sight, ev *events) {
-	if sight == core.SawTimeout {
+func (b *backend) applyCanary(now time.Time, observed core.ObservationKind, ev *events) {
+	if observed == core.SawTimeout {
 		b.stall.canary.timedOut = now
 	}
 	switch {
-	case sight == core.SawReady:
+	case observed == core.SawReady:
 		b.model.health.canaries.valid = true
 		b.recordStart(now)
 	case !b.responsive():
-	case sight == core.SawTimeout, b.requests.inFlight > 0 && b.isOverdue() && !b.explainsSilence(now):
+	case observed == core.SawTimeout, b.requests.inFlight > 0 && b.isOverdue() && !b.explainsSilence(now):
 		b.markStalled(now, ev)
-	case sight != 0 && now.Sub(b.stall.canary.timedOut) < evidenceFor:
+	case observed != 0 && now.Sub(b.stall.canary.timedOut) < evidenceFor:
 		// An error does not show that the pod has recovered from a recent timeout. If only errors follow, though, the model
 		// may just reject canaries, so this case lasts only for evidenceFor.
 	case b.requests.inFlight == 0:
@@ -191,15 +191,15 @@ func (b *backend) applyCanary(now time.Time, sight core.Sight, ev *events) {
 	b.watchProgress(now, 0)
 }
 
-// applyCanary adds sight, the result of a canary, to the evidence about m.
-func (m *model) applyCanary(now time.Time, sight core.Sight, ev *events) {
+// applyCanary adds observed, the result of a canary, to the evidence about m.
+func (m *model) applyCanary(now time.Time, observed core.ObservationKind, ev *events) {
 	h := &m.health
-	failed := h.canaries.finish(now, sight, h.breaker.open)
+	failed := h.canaries.finish(now, observed, h.breaker.open)
 	if failed {
 		h.evidence.Add(now, sender.Agent, FailedHere)
-	} else if sight == core.SawReady {
+	} else if observed == core.SawReady {
 		h.evidence.Add(now, sender.Agent, Served)
 	}
-	h.breaker.recordCanary(!failed && sight != core.SawTimeout)
+	h.breaker.recordCanary(!failed && observed != core.SawTimeout)
 	m.evaluateHealth(now, ev)
 }

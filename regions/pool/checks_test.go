@@ -285,7 +285,7 @@ func TestUnreadyPodGetsOnlyWhatReadyPodsCannotTake(t *testing.T) {
 	if info, _ := p.Pod("a", "llama"); !strings.Contains(info.Why, "not ready in Kubernetes") {
 		t.Errorf("the reason is %q", info.Why)
 	}
-	if l, _ := p.Claim(epoch, core.Query{Request: core.Request{Model: "llama", Aside: true}}); l.Pod().ID != "b" {
+	if l, _ := p.Claim(epoch, core.Query{Request: core.Request{Model: "llama", NoSlot: true}}); l.Pod().ID != "b" {
 		t.Error("a request without a slot went to the unready pod")
 	}
 	if got := claimedPods(t, p, 5); got != "bbbaa" {

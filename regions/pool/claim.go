@@ -50,7 +50,7 @@ func (p *Pool) CountArrival(name core.ModelName) bool {
 // Claim assigns a pod to a request and holds a slot until [Lease.Done]. The lease is nil unless the result is [Claimed].
 //
 // The pod must have a free slot for the model, counting the known requests of other agents. There are two exceptions: a
-// request with Aside set needs no slot, and while some pod has room, a request may instead be given a full pod that has its
+// request with NoSlot set needs no slot, and while some pod has room, a request may instead be given a full pod that has its
 // prompt cached. For requests of low priority, see [Pool.SetLowShare].
 func (p *Pool) Claim(now time.Time, req core.Query) (*Lease, Refusal) {
 	lease, refusal := p.claim(now, &req)
@@ -76,7 +76,7 @@ func (p *Pool) claim(now time.Time, req *core.Query) (*Lease, Refusal) {
 		return nil, refusal
 	}
 	p.claims++
-	if req.Aside {
+	if req.NoSlot {
 		return p.claimSlotlessLocked(choice), Claimed
 	}
 	withRoom := len(choice.candidates)
@@ -99,7 +99,7 @@ func (p *Pool) claim(now time.Time, req *core.Query) (*Lease, Refusal) {
 		i = choice.preferConnected(now, m, i, &p.options)
 	}
 	l := p.occupyChosenLocked(now, choice.backends[i], req, &choice.candidates[i])
-	if req.Owed {
+	if req.MayExceedLimit {
 		l.backend.peers.recordTakeover(l, l.backend.load(now))
 	}
 	l.slot.reuses = reuses
@@ -148,7 +148,7 @@ func (p *Pool) occupyChosenLocked(now time.Time, b *backend, req *core.Query, c 
 // samples contain no pod that has a free slot and is free of suspicion.
 func (p *Pool) findCandidatesLocked(now time.Time, choice *podChoice, m *model, req *core.Query) Refusal {
 	p.prompts.readHints(now, m, req, &p.pods)
-	if m.loading.onDemand && !req.Aside {
+	if m.loading.onDemand && !req.NoSlot {
 		return p.examineLoadedLocked(now, choice, m, req)
 	}
 	for i := 0; i < maxSamples && m.maySample(req); i++ {
@@ -179,12 +179,12 @@ func (p *Pool) examineLocked(now time.Time, choice *podChoice, req *core.Query, 
 			continue
 		}
 		c, room := b.candidate(now, open)
-		if req.Owed && !room {
+		if req.MayExceedLimit && !room {
 			room = b.mayTakeOverSlot(now, c.ModelInFlight, open)
 		}
 		room = room && !p.reserves.isReserved(now, b, req, &p.options) && b.hasContextFor(now, req, &p.options)
 		room = room || b.holdsSlotFor(req)
-		if fenced := b.fenced() && !Pinned(*req) || b.refuses(now, b.model.traffic.senders.Latest()); (!room || fenced) && !req.Aside {
+		if fenced := b.fenced() && !Pinned(*req) || b.refuses(now, b.model.traffic.senders.Latest()); (!room || fenced) && !req.NoSlot {
 			p.models.want(now, b)
 			refusal = Full
 			if !fenced && !b.pace.isPassedOver {

@@ -15,10 +15,10 @@ const contextSize = 32_000
 
 // withContexts gives each pod of p a context of contextSize tokens.
 func withContexts(p *pool.Pool, sharing engine.Sharing) *pool.Pool {
-	sizes, shared := map[core.Seat]int64{}, map[core.Seat]engine.Sharing{}
+	sizes, shared := map[core.BackendID]int64{}, map[core.BackendID]engine.Sharing{}
 	for _, pod := range p.Pods() {
-		seat := core.Seat{Pod: pod.ID, Model: pod.Model}
-		sizes[seat], shared[seat] = contextSize, sharing
+		backendID := core.BackendID{Pod: pod.ID, Model: pod.Model}
+		sizes[backendID], shared[backendID] = contextSize, sharing
 	}
 	p.SetContextSizes(sizes, shared)
 	return p

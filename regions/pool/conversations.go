@@ -92,7 +92,7 @@ func (p *Pool) AnnounceTurn(now time.Time, req core.Query) uint64 {
 	if t == nil {
 		return 0
 	}
-	hasRun := len(req.Tried) > 0 || req.Same != core.Fingerprint{}
+	hasRun := len(req.Tried) > 0 || req.Fingerprint != core.Fingerprint{}
 	hasMovedHere := req.From != "" && t.IsReturning()
 	if !hasRun && !hasMovedHere {
 		m.ledger.Hold(now, t, func(pod conversations.Name) bool { return p.pods.usable(pod, &req) != nil })

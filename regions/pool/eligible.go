@@ -45,7 +45,7 @@ func (b *backend) fits(req *core.Query) bool {
 	if !b.hasAPI(&req.Request) || b.lacksVersion(req) {
 		return false
 	}
-	return req.Same == (core.Fingerprint{}) || req.Same == b.facts.Fingerprint
+	return req.Fingerprint == (core.Fingerprint{}) || req.Fingerprint == b.facts.Fingerprint
 }
 
 // hasAPI reports whether the pod has the port that req needs, and runs the engine that req needs, if any.
@@ -55,12 +55,12 @@ func (b *backend) hasAPI(req *core.Request) bool {
 
 // SetVersions replaces the record of which versions of each Triton model each pod has loaded. A pod without an entry in
 // loaded is assumed to have every version. Call it after [Pool.SetPods].
-func (p *Pool) SetVersions(loaded map[core.Seat][]int64) {
+func (p *Pool) SetVersions(loaded map[core.BackendID][]int64) {
 	p.mu.Lock()
 	for _, m := range p.models.byName {
 		m.offers.versions = map[int64]bool{}
 		for _, b := range m.backends {
-			b.offer.versions = loaded[core.Seat{Pod: b.pod.id, Model: m.name}]
+			b.offer.versions = loaded[core.BackendID{Pod: b.pod.id, Model: m.name}]
 			for _, version := range b.offer.versions {
 				m.offers.versions[version] = true
 			}
@@ -174,17 +174,17 @@ func (p *Pool) HasAlternative(req core.Query, to core.PodID) bool {
 
 // SetContextSizes replaces the context size, in tokens, that each pod reports for each model, and what is known about
 // whether the pod's requests share that context. Call it after [Pool.SetPods].
-func (p *Pool) SetContextSizes(listed map[core.Seat]int64, sharing map[core.Seat]engine.Sharing) {
+func (p *Pool) SetContextSizes(listed map[core.BackendID]int64, sharing map[core.BackendID]engine.Sharing) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, m := range p.models.byName {
 		m.contexts.overflowed = false
 		for _, b := range m.backends {
-			seat := core.Seat{Pod: b.pod.id, Model: m.name}
-			if isRestarted := b.offer.context != listed[seat]; isRestarted {
+			backendID := core.BackendID{Pod: b.pod.id, Model: m.name}
+			if isRestarted := b.offer.context != listed[backendID]; isRestarted {
 				b.context.overflowed = time.Time{}
 			}
-			b.offer.context, b.context.sharing = listed[seat], sharing[seat]
+			b.offer.context, b.context.sharing = listed[backendID], sharing[backendID]
 			m.contexts.overflowed = m.contexts.overflowed || !b.context.overflowed.IsZero()
 		}
 		differs := func(b *backend) bool { return b.offer.context != m.backends[0].offer.context }

@@ -22,9 +22,9 @@ func TestLongPromptsPreferLargeContexts(t *testing.T) {
 		"listed before unknown": {[3]int64{4000, 8000, 0}, 5000, 0, []core.PodID{"b"}},
 		"unknown before small":  {[3]int64{4000, 8000, 0}, 9000, 0, []core.PodID{"c"}},
 	} {
-		p, listed := following(new(prefix.Index), "a=llama:8 b=llama:8 c=llama:8"), map[core.Seat]int64{}
+		p, listed := following(new(prefix.Index), "a=llama:8 b=llama:8 c=llama:8"), map[core.BackendID]int64{}
 		for i, id := range []core.PodID{"a", "b", "c"} {
-			listed[core.Seat{Pod: id, Model: "llama"}] = c.contexts[i]
+			listed[core.BackendID{Pod: id, Model: "llama"}] = c.contexts[i]
 		}
 		p.SetContextSizes(listed, nil)
 		used := map[core.PodID]bool{}

@@ -99,7 +99,7 @@ func TestFingerprints(t *testing.T) {
 	one, two := core.Fingerprint{Version: 1, ConfigHash: 7}, core.Fingerprint{Version: 2, ConfigHash: 7}
 	p := ready("a=llama:1 b=llama:1 c=llama:1")
 	same := func(f core.Fingerprint) pool.Refusal {
-		l, refusal := p.Claim(epoch, core.Query{Request: core.Request{Model: "llama"}, Same: f})
+		l, refusal := p.Claim(epoch, core.Query{Request: core.Request{Model: "llama"}, Fingerprint: f})
 		if refusal == pool.Claimed {
 			if l.Fingerprint() != f {
 				t.Errorf("given %+v, want %+v", l.Fingerprint(), f)
@@ -154,10 +154,10 @@ func TestRefusalsByKind(t *testing.T) {
 		{"by gRPC, and the only one is full", 1, core.Query{Request: core.Request{Frontend: core.GRPC}}, pool.Full},
 		{"by gRPC, and the only one was tried", 0, core.Query{Request: core.Request{Frontend: core.GRPC}, Tried: []core.PodID{"a"}}, pool.AllTried},
 		{"by a frontend that no pod has", 2, core.Query{Request: core.Request{Frontend: core.OpenAI}}, pool.NoPod},
-		{"of a load that no pod has", 2, core.Query{Same: core.Fingerprint{Version: 1}}, pool.NoPod},
-		{"aside on full pods", 2, core.Query{Request: core.Request{Aside: true}}, pool.Claimed},
-		{"without a slot, by a frontend that no pod has", 0, core.Query{Request: core.Request{Aside: true, Frontend: core.OpenAI}}, pool.NoPod},
-		{"aside, all tried", 0, core.Query{Request: core.Request{Aside: true}, Tried: []core.PodID{"a", "b"}}, pool.AllTried},
+		{"of a load that no pod has", 2, core.Query{Fingerprint: core.Fingerprint{Version: 1}}, pool.NoPod},
+		{"aside on full pods", 2, core.Query{Request: core.Request{NoSlot: true}}, pool.Claimed},
+		{"without a slot, by a frontend that no pod has", 0, core.Query{Request: core.Request{NoSlot: true, Frontend: core.OpenAI}}, pool.NoPod},
+		{"aside, all tried", 0, core.Query{Request: core.Request{NoSlot: true}, Tried: []core.PodID{"a", "b"}}, pool.AllTried},
 	} {
 		p := pool.New(pool.DefaultOptions())
 		p.SetPods(epoch, set)
@@ -181,7 +181,7 @@ func TestSlotlessRequests(t *testing.T) {
 	var held []*pool.Lease
 	var turns []core.PodID
 	for range 6 {
-		l, refusal := p.Claim(epoch, core.Query{Request: core.Request{Model: "llama", Aside: true}})
+		l, refusal := p.Claim(epoch, core.Query{Request: core.Request{Model: "llama", NoSlot: true}})
 		if refusal != pool.Claimed {
 			t.Fatal(refusal)
 		}

@@ -15,7 +15,7 @@ type region struct {
 	pool *pool.Pool
 	now  time.Time
 	// canary returns the result of a canary on a pod. A timeout takes pool.CanaryTimeout.
-	canary   func(core.PodID) core.Sight
+	canary   func(core.PodID) core.ObservationKind
 	canaries int
 	hanging  []hangingCanary
 }
@@ -32,8 +32,8 @@ func newRegion(t *testing.T, pods string) *region {
 	return r
 }
 
-func (r *region) canariesGet(sight core.Sight) {
-	r.canary = func(core.PodID) core.Sight { return sight }
+func (r *region) canariesGet(observed core.ObservationKind) {
+	r.canary = func(core.PodID) core.ObservationKind { return observed }
 }
 
 func (r *region) wait(d time.Duration) {
@@ -45,10 +45,10 @@ func (r *region) wait(d time.Duration) {
 		}
 		for _, c := range r.pool.Canaries(r.now) {
 			r.canaries++
-			if sight := r.canary(c.Pod.ID); sight == core.SawTimeout {
+			if observed := r.canary(c.Pod.ID); observed == core.SawTimeout {
 				r.hanging = append(r.hanging, hangingCanary{c, r.now.Add(pool.CanaryTimeout)})
 			} else {
-				r.pool.CanaryDone(r.now, c, sight)
+				r.pool.CanaryDone(r.now, c, observed)
 			}
 		}
 	}
@@ -107,7 +107,7 @@ func TestFailing(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name   string
-		canary core.Sight
+		canary core.ObservationKind
 		round  func(r *region, i int)
 		want   bool
 	}{
@@ -200,7 +200,7 @@ func TestCrashIsNotFailing(t *testing.T) {
 }
 
 // breakModel makes the model fail, and then lets canaries have the given result.
-func (r *region) breakModel(then core.Sight) {
+func (r *region) breakModel(then core.ObservationKind) {
 	r.t.Helper()
 	r.canariesGet(core.SawNotReady)
 	if !r.failsWithin(5*time.Second, func(int) { r.request("a", pool.FailedHere) }) {

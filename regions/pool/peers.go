@@ -179,7 +179,7 @@ func (p *Pool) forgetLocked(gone func(*peer) bool) {
 const extrapolateFor = 250 * time.Millisecond
 
 // mayTakeOverSlot reports whether a full pod, which holds inFlight requests, may exceed its limit by one request, so that the
-// next slot that a peer frees passes to this agent; see [core.Query.Owed]. The pod must be healthy and have requests
+// next slot that a peer frees passes to this agent; see [core.Query.MayExceedLimit]. The pod must be healthy and have requests
 // from peers, and no earlier such request may still be waiting inside it.
 func (b *backend) mayTakeOverSlot(now time.Time, inFlight, open int) bool {
 	isSound := b.trusted() && open == b.size.Slots && !b.refusals.isPaused(now)

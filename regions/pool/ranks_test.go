@@ -10,12 +10,12 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
 )
 
-type seat struct {
+type backendID struct {
 	pod  core.PodID
 	rank int
 }
 
-func startOnRank(t *testing.T, p *pool.Pool, now time.Time, req core.Query) (*pool.Lease, seat) {
+func startOnRank(t *testing.T, p *pool.Pool, now time.Time, req core.Query) (*pool.Lease, backendID) {
 	t.Helper()
 	l, refusal := p.Claim(now, req)
 	if refusal != pool.Claimed {
@@ -26,14 +26,14 @@ func startOnRank(t *testing.T, p *pool.Pool, now time.Time, req core.Query) (*po
 	if !isChosen {
 		rank = -1
 	}
-	return l, seat{l.Pod().ID, rank}
+	return l, backendID{l.Pod().ID, rank}
 }
 
 func TestConversationsSpreadOverRanksAndStay(t *testing.T) {
 	p := caching("a=llama:64 b=llama:64")
 	p.SetRanks(epoch, "a", make([]capacity.Load, 4))
 	p.SetRanks(epoch, "b", make([]capacity.Load, 4))
-	homes, loads := map[uint64]seat{}, map[seat]int{}
+	homes, loads := map[uint64]backendID{}, map[backendID]int{}
 	for round := range 3 {
 		now := at(time.Duration(round) * 5 * time.Second)
 		var leases []*pool.Lease
@@ -103,7 +103,7 @@ func TestGaugeOfOneRankSetsNoLimit(t *testing.T) {
 func TestBusiestRankKeepsItsConversationsWhileItHasSlots(t *testing.T) {
 	p := caching("a=llama") // states no size, and counts no tokens
 	p.SetRanks(epoch, "a", make([]capacity.Load, 4))
-	homes := map[uint64]seat{}
+	homes := map[uint64]backendID{}
 	for id := range uint64(16) {
 		l, home := startOnRank(t, p, epoch, conversation(id, 40))
 		homes[id] = home
@@ -142,7 +142,7 @@ func TestConversationLeavesARankOnlyIfItsQueueLasts(t *testing.T) {
 	for queuedFor, wantsMove := range map[time.Duration]bool{3 * time.Second: false, 6 * time.Second: true} {
 		p := caching("a=llama:64")
 		p.SetRanks(epoch, "a", make([]capacity.Load, 4))
-		var home seat
+		var home backendID
 		for id := range uint64(16) {
 			l, got := startOnRank(t, p, epoch, conversation(id, 40))
 			home = got

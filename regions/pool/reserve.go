@@ -84,7 +84,7 @@ func (p *Pool) AddLowQueued(models []core.ModelStatus, low map[core.ModelName]in
 // renew makes req's model keep some slots from requests of low priority for another reserveFor, if req needs a
 // slot and has more than low priority.
 func (rs *reserves) renew(now time.Time, req *core.Request) {
-	if req.Class >= core.ClassNormal && !req.Aside {
+	if req.Class >= core.ClassNormal && !req.NoSlot {
 		rs.byModel[req.Model].until = now.Add(reserveFor)
 	}
 }
@@ -93,7 +93,7 @@ func (rs *reserves) renew(now time.Time, req *core.Request) {
 // requests of a higher priority. A request that resumes a stream, or whose state is on a pod, is exempt, because it belongs
 // to work that has already been admitted.
 func (rs *reserves) restrains(now time.Time, req *core.Query) bool {
-	if !rs.yields(req.Class) || req.UsesReserve || req.Same != (core.Fingerprint{}) || Pinned(*req) {
+	if !rs.yields(req.Class) || req.UsesReserve || req.Fingerprint != (core.Fingerprint{}) || Pinned(*req) {
 		return false
 	}
 	r := rs.byModel[req.Model]

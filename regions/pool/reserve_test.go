@@ -24,7 +24,7 @@ func roomFor(p *pool.Pool, now time.Time, req core.Query) int {
 
 func TestReserveLastsFifteenMinutesAfterAUser(t *testing.T) {
 	p := ready("a=llama:8")
-	p.Claim(epoch, core.Query{Request: core.Request{Model: "llama", Aside: true}})
+	p.Claim(epoch, core.Query{Request: core.Request{Model: "llama", NoSlot: true}})
 	if got := roomFor(p, epoch, lowRequest()); got != 8 {
 		t.Errorf("without users: room for %d, want 8", got)
 	}
@@ -53,7 +53,7 @@ func TestLowRequestsLeaveTheReserve(t *testing.T) {
 		"spilled in":          {users: 1, req: core.Query{Request: core.Request{From: "us"}}, room: 5},
 		"a load test":         {users: 1, req: core.Query{Request: core.Request{UsesReserve: true}}, room: 7},
 		"pinned":              {users: 1, req: core.Query{Pods: []core.PodID{"a"}}, room: 7},
-		"continuations":       {users: 1, req: core.Query{Same: weights}, room: 7},
+		"continuations":       {users: 1, req: core.Query{Fingerprint: weights}, room: 7},
 	} {
 		p := ready("a=llama:8")
 		p.SetFacts(epoch, "a", "llama", core.Facts{Fingerprint: weights, Active: -1, Waiting: -1})

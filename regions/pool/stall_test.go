@@ -38,7 +38,7 @@ func TestStallDetection(t *testing.T) {
 		name     string
 		requests []core.Query // the pod has three slots
 		tokens   bool
-		canary   core.Sight
+		canary   core.ObservationKind
 		want     time.Duration
 	}{
 		{"a stream gets no token", []core.Query{stream}, false, core.SawTimeout, 7 * time.Second},
@@ -81,7 +81,7 @@ func TestStallDetection(t *testing.T) {
 func TestOneStalledPodIsFenced(t *testing.T) {
 	r := newRegion(t, "a=llama:2 b=llama:2")
 	stuck := r.start(core.Query{Request: core.Request{Streams: true}})
-	r.canary = func(pod core.PodID) core.Sight {
+	r.canary = func(pod core.PodID) core.ObservationKind {
 		if pod == stuck.Pod().ID {
 			return core.SawTimeout
 		}
@@ -118,7 +118,7 @@ func TestOneStalledPodIsFenced(t *testing.T) {
 func TestQuietRegionStallsAsAWhole(t *testing.T) {
 	r := newRegion(t, "a=llama:2 b=llama:2 c=llama:2 d=llama:2")
 	checked := map[core.PodID]bool{}
-	r.canary = func(pod core.PodID) core.Sight {
+	r.canary = func(pod core.PodID) core.ObservationKind {
 		checked[pod] = true
 		return core.SawTimeout
 	}
@@ -143,40 +143,40 @@ func TestQuietRegionStallsAsAWhole(t *testing.T) {
 }
 
 func TestCanaryErrorsEndAStallOnlyIfTheyLast(t *testing.T) {
-	for sight, staysOut := range map[core.Sight]bool{core.SawNotReady: true, core.SawReady: false, 0: false} {
+	for observed, staysOut := range map[core.ObservationKind]bool{core.SawNotReady: true, core.SawReady: false, 0: false} {
 		r := newRegion(t, "a=llama:2")
 		r.canariesGet(core.SawTimeout)
 		stuck := r.start(core.Query{Request: core.Request{Streams: true}})
 		r.wait(time.Minute)
 		stuck.Done(r.now, core.Outcome{End: core.EndFailed})
-		r.canariesGet(sight)
+		r.canariesGet(observed)
 		r.wait(20 * time.Second)
 		if got := r.pool.ShouldDivert(r.now, "llama"); got != staysOut {
-			t.Errorf("after 20 s of %v: diverts is %t, want %t", sight, got, staysOut)
+			t.Errorf("after 20 s of %v: diverts is %t, want %t", observed, got, staysOut)
 		}
 		r.wait(20 * time.Second)
 		if r.pool.ShouldDivert(r.now, "llama") {
-			t.Errorf("after 40 s of %v: requests are still diverted", sight)
+			t.Errorf("after 40 s of %v: requests are still diverted", observed)
 		}
 	}
 }
 
 func TestIdleEngineIsCheckedWhenAnotherStalls(t *testing.T) {
-	for sight, want := range map[core.Sight]core.Permille{core.SawTimeout: evict.SilentShare, core.SawReady: 0} {
+	for observed, want := range map[core.ObservationKind]core.Permille{core.SawTimeout: evict.SilentShare, core.SawReady: 0} {
 		r := newRegion(t, "a=llama:2 b=llama:2")
 		checks := 0
-		r.canary = func(pod core.PodID) core.Sight {
+		r.canary = func(pod core.PodID) core.ObservationKind {
 			if pod == "a" {
 				return core.SawTimeout
 			}
 			checks++
-			return sight
+			return observed
 		}
 		r.start(core.Query{Request: core.Request{Streams: true}, Pods: []core.PodID{"a"}})
 		r.pool.SetFacts(r.now, "b", "llama", core.Facts{At: r.now})
 		r.wait(14 * time.Second)
 		if got := r.status().Failing; got != want {
-			t.Errorf("%v on the idle pod: failing is %d, want %d", sight, got, want)
+			t.Errorf("%v on the idle pod: failing is %d, want %d", observed, got, want)
 		}
 		if want == 0 && checks != 1 {
 			t.Errorf("the healthy pod got %d canaries, want 1", checks)
@@ -268,7 +268,7 @@ func TestFullEngineIsCheckedOnlyIfTheModelIsSilent(t *testing.T) {
 	for _, isSilent := range []bool{false, true} {
 		r := newRegion(t, "a=llama:2 b=llama:2")
 		checked := false
-		r.canary = func(pod core.PodID) core.Sight {
+		r.canary = func(pod core.PodID) core.ObservationKind {
 			checked = checked || pod == "b"
 			return core.SawTimeout
 		}
@@ -290,7 +290,7 @@ func TestRestartedPodThatHangsIsFencedBeforeItFills(t *testing.T) {
 	r := newRegion(t, "a=llama:8 b=llama:8")
 	r.pool.SetChecks(r.now, "a", "llama", checksFor[core.PodGone])
 	r.pool.SetChecks(r.now, "a", "llama", checksFor[core.PodWarming])
-	r.canary = func(pod core.PodID) core.Sight {
+	r.canary = func(pod core.PodID) core.ObservationKind {
 		if pod == "a" {
 			return core.SawTimeout
 		}

@@ -44,7 +44,7 @@ func (b answerBody) received(p []byte, err error) error {
 		b.a.hearComment(p)
 	} else {
 		b.a.watchdog.Pause()
-		if len(p) > 0 && b.a.status < http.StatusBadRequest && !b.a.awaitsToken() && !b.a.x.req.Aside {
+		if len(p) > 0 && b.a.status < http.StatusBadRequest && !b.a.awaitsToken() && !b.a.x.req.NoSlot {
 			b.a.place.Pod.Progress().Mark()
 		}
 		b.a.lastRead = b.a.lastRead.after(p)

@@ -20,7 +20,7 @@ func TestMetadataIsNotHealthEvidence(t *testing.T) {
 	for i, c := range []struct {
 		fields []string
 		want   []string
-	}{{[]string{"Test-Aside", "yes"}, nil}, {nil, []string{"a:served"}}} {
+	}{{[]string{"Test-NoSlot", "yes"}, nil}, {nil, []string{"a:served"}}} {
 		if res, _, err := g.post("/v2/models/llama/generate", "{}", c.fields...); err != nil || res.StatusCode != http.StatusOK {
 			t.Fatalf("request %d: %v", i+1, err)
 		}

@@ -23,18 +23,18 @@ import (
 // attempt is one try of a request at one destination, from claiming a place to releasing it. It holds what all kinds of
 // destination have in common.
 type attempt struct {
-	x       *exchange
-	handler destination // embeds this attempt
-	kind    retry.Kind
-	place   place.Place
-	seat    core.Seat     // the pod or region, and the model
-	region  core.RegionID // empty for a pod
+	x         *exchange
+	handler   destination // embeds this attempt
+	kind      retry.Kind
+	place     place.Place
+	backendID core.BackendID // the pod or region, and the model
+	region    core.RegionID  // empty for a pod
 
 	begun    time.Time
 	ctx      context.Context //nolint:containedctx // an attempt is one request
 	stop     context.CancelCauseFunc
-	watchdog *watchdog.Vigil // armed only while waiting for the destination
-	tokenDue time.Time       // deadline for the first token, by time.Now rather than Options.Now
+	watchdog *watchdog.Watchdog // armed only while waiting for the destination
+	tokenDue time.Time          // deadline for the first token, by time.Now rather than Options.Now
 
 	// awake is held by the request's goroutine, except while that goroutine waits for the destination. Whoever else holds
 	// the lock may read all of the request's state, and start a copy.
@@ -87,7 +87,7 @@ func (a *attempt) init(to destination, kind retry.Kind, x *exchange, at place.Pl
 	a.handler = to
 	a.kind = kind
 	a.place = at
-	a.seat.Model = x.req.Model
+	a.backendID.Model = x.req.Model
 	a.begun = x.proxy.opts.Now()
 	a.ctx = x.ctx
 	a.sent = body
@@ -198,7 +198,7 @@ func (a *attempt) firstToken() {
 func (a *attempt) reportOutput() {
 	// Metadata requests are no evidence of health: a pod that cannot generate
 	// still serves them.
-	if a.classifyResponse() == core.EndServed && !a.x.req.Aside {
+	if a.classifyResponse() == core.EndServed && !a.x.req.NoSlot {
 		a.handler.began()
 	}
 }

@@ -27,7 +27,7 @@ func (x *exchange) termsFor(body answer.Payload) terms {
 	t := terms{
 		whole:   body.Whole(),
 		size:    max(x.prompt, int(body.Length())),
-		bound:   x.req.Aside || pool.Pinned(x.req),
+		bound:   x.req.NoSlot || pool.Pinned(x.req),
 		allowed: x.req.Pods,
 	}
 	t.replayable = x.req.Replayable && !x.route.NoReplay && x.policy.Tries.Replays > 0 && t.whole

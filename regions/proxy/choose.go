@@ -43,8 +43,8 @@ func (x *exchange) awaitPlace() (place.Place, error) {
 	now := x.proxy.opts.Now()
 	x.search.Begin(now)
 	x.req.BodyBytes = int(max(0, x.body.Length()))
-	if x.req.Aside {
-		if x.try(now, admit.Line{}) == admit.Done || !x.awaitsRestart(now) {
+	if x.req.NoSlot {
+		if x.try(now, admit.QueueState{}) == admit.Done || !x.awaitsRestart(now) {
 			return x.found()
 		}
 	}
@@ -58,7 +58,7 @@ func (x *exchange) awaitPlace() (place.Place, error) {
 		now = x.proxy.opts.Now()
 	}
 	queued := x.queued(now)
-	if x.search.SkipsQueue() && x.try(now, admit.Line{}) == admit.Done {
+	if x.search.SkipsQueue() && x.try(now, admit.QueueState{}) == admit.Done {
 		return x.found()
 	}
 	return x.leaveQueue(arrived, x.proxy.local.Queue.Enter(x.ctx, queued, x.begun.Add(-x.forwardedWait.age), x.try))
@@ -97,12 +97,12 @@ func (x *exchange) queued(now time.Time) admit.Entry {
 
 // try attempts to claim a destination for a queued request. It implements
 // [admit.Try].
-func (x *exchange) try(now time.Time, line admit.Line) admit.Verdict {
+func (x *exchange) try(now time.Time, queue admit.QueueState) admit.TryResult {
 	if x.returnsToOrigin() || x.isWithdrawn(now) {
 		return admit.Done
 	}
 	x.refreshAdapterPods()
-	verdict := x.search.Try(now, line)
+	verdict := x.search.Try(now, queue)
 	if x.search.Known() {
 		x.markKnown()
 	}

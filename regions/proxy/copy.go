@@ -154,7 +154,7 @@ func (x *exchange) fork(a *attempt, why evict.Reason) *exchange {
 	y.req.State = core.State{}
 	y.search = x.search.Fork(&y.req)
 	if x.wantsOffer() { // a keep-alive may yet name the first attempt's weights to the caller
-		y.req.Same = cmp.Or(y.req.Same, a.fingerprint())
+		y.req.Fingerprint = cmp.Or(y.req.Fingerprint, a.fingerprint())
 	}
 	if a.relaying && a.mobility() == evict.Resumable {
 		y.needWeightsOf(a, x.stream)
@@ -195,7 +195,7 @@ func (c *copyRun) run() {
 		c.first.stop(errOvertaken)
 		return
 	}
-	y.policy.Acquit()
+	y.policy.ClearSuspicion()
 	b := y.current
 	if b == nil || b.settled {
 		return
@@ -217,7 +217,7 @@ func (c *copyRun) recoverPanic() {
 	}
 	y := c.fork
 	y.proxy.log.Error("panic in a copy of a request", "model", y.req.Model, "panic", cause, "stack", string(debug.Stack()))
-	y.policy.Acquit()
+	y.policy.ClearSuspicion()
 	c.releaseClaim(y.proxy.opts.Now())
 	if y.current == nil {
 		c.first.countCopy(y.proxy.opts.Now(), 0) // so that the next does not follow at once
@@ -376,7 +376,7 @@ func (x *exchange) adopt(c *copyRun) {
 	b.x = x
 	x.current = b
 	b.relaying = c.midStream
-	x.req.Same = y.req.Same
+	x.req.Fingerprint = y.req.Fingerprint
 	x.req.Affinity = y.req.Affinity
 	x.continued = y.continued
 	x.copied.Store(false)
@@ -395,5 +395,5 @@ func (x *exchange) leaveStalled(a *attempt, why evict.Reason) {
 	if a.x.outputSent(a) {
 		stage = retry.Shown
 	}
-	x.policy.Shun(x.proxy.opts.Now(), retry.Result{Dest: a.place, At: a.kind, Stage: stage}, why != evict.ProbesFail)
+	x.policy.Ban(x.proxy.opts.Now(), retry.Result{Dest: a.place, At: a.kind, Stage: stage}, why != evict.ProbesFail)
 }

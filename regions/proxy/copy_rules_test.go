@@ -45,14 +45,14 @@ func TestCopyKeepsItsGeography(t *testing.T) {
 		var bound, unbound atomic.Int32
 		g := newTunedSilentRig(t, []silence{{midStream, 10 * time.Second, false}}, func(o *options) {
 			o.Spill = fullPeers{see: func(req core.Query) {
-				if req.Residency == "eu" && slices.Contains(req.Only, "paris") {
+				if req.Residency == "eu" && slices.Contains(req.AllowedRegions, "paris") {
 					bound.Add(1)
 				} else {
 					unbound.Add(1)
 				}
 			}}
 		})
-		g.change = func(req *core.Query) { req.Residency, req.Only = "eu", []core.RegionID{"here", "paris"} }
+		g.change = func(req *core.Query) { req.Residency, req.AllowedRegions = "eu", []core.RegionID{"here", "paris"} }
 		g.run(streamChat)
 		if bound.Load() == 0 || unbound.Load() > 0 {
 			t.Errorf("asked for a region %d times with the restrictions, and %d times without", bound.Load(), unbound.Load())

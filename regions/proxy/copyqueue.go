@@ -15,7 +15,7 @@ const copyPause = 2 * time.Second
 
 // claimSpare claims a slot that no queued request is waiting for.
 func (x *exchange) claimSpare(now time.Time) place.Place {
-	return x.search.Spare(now, x.proxy.local.Queue.WaitingFor(x.req.Model) > 0)
+	return x.search.ClaimSpare(now, x.proxy.local.Queue.WaitingFor(x.req.Model) > 0)
 }
 
 // claimSpareAfter is like claimSpare, but prefers another pod than that of the previous copy, which may be nil.
@@ -53,7 +53,7 @@ func (x *exchange) awaitSpare() (place.Place, error) {
 }
 
 // try implements [admit.Try]. The copy leaves the queue without a slot if it is not needed, or has nothing to wait for.
-func (c *copyRun) try(now time.Time, line admit.Line) admit.Verdict {
+func (c *copyRun) try(now time.Time, queue admit.QueueState) admit.TryResult {
 	y := c.fork
 	if !evict.KeepsWaiting(c.first.handler.condition(now), c.why, y.proxy.local.Copies.Credit(now, y.req.Model)) {
 		return admit.Done
@@ -62,7 +62,7 @@ func (c *copyRun) try(now time.Time, line admit.Line) admit.Verdict {
 		y.req.Tried = nil // the tried pods may have recovered; the original's pod stays shunned
 	}
 	switch {
-	case y.search.TryCopy(now, line) == admit.Done:
+	case y.search.TryCopy(now, queue) == admit.Done:
 		c.stake()
 	case c.mayGetSlot(now):
 		return admit.Pass

@@ -68,7 +68,7 @@ func (x *exchange) countArrival(model core.ModelName) bool {
 // isForwarded reports whether a client's request counts here even if the pool lacks its model. A model that has
 // counted before still does when its last region stops listing it.
 func (x *exchange) isForwarded() bool {
-	return x.req.From == "" && !x.req.Aside && (x.req.IsListed || x.proxy.metrics.counts.forwarded.has(x.req.Model))
+	return x.req.From == "" && !x.req.NoSlot && (x.req.IsListed || x.proxy.metrics.counts.forwarded.has(x.req.Model))
 }
 
 // countLeg counts the arrival of a request that the gateway may have sent before, and reports whether the pool has its
@@ -79,7 +79,7 @@ func (x *exchange) countLeg() (isLocal bool) {
 		counts.spilledInFailures.add(account.FailedFor)
 		account.FailedFor = ""
 	}
-	if x.fleet != nil || x.req.Aside {
+	if x.fleet != nil || x.req.NoSlot {
 		return false
 	}
 	isLocal = x.countArrival(x.req.Model)

@@ -158,7 +158,7 @@ func (c *trial) Spill(now time.Time, req core.Query, _ bool) (place.SpillLease, 
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, id := range c.Regions() {
-		if !slices.Contains(req.Not, id) && now.Sub(c.failed[id]) > time.Minute {
+		if !slices.Contains(req.ExcludedRegions, id) && now.Sub(c.failed[id]) > time.Minute {
 			return trialLease{c, id}, true
 		}
 	}

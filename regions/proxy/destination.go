@@ -51,7 +51,7 @@ type evidence interface {
 	reportedKills() int
 
 	// The remaining methods concern only pods; see podhealth.go.
-	observe(sight core.Sight, took time.Duration)
+	observe(observed core.ObservationKind, took time.Duration)
 	podIsDead() bool
 	podIsPaused() bool
 	mayBeRejected() bool

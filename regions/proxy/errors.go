@@ -188,8 +188,8 @@ func (f errorResponse) write(w http.ResponseWriter, r *http.Request, x *exchange
 		h.Set("Connection", "close")
 	}
 	lacksModel := f.reason == pool.UnknownModel.String()
-	if len(x.req.Only) > 0 && lacksModel {
-		f.text += fmt.Sprintf(" (this API key may be served only in the regions %v; GET /v1/models lists their models)", x.req.Only)
+	if len(x.req.AllowedRegions) > 0 && lacksModel {
+		f.text += fmt.Sprintf(" (this API key may be served only in the regions %v; GET /v1/models lists their models)", x.req.AllowedRegions)
 	}
 	if mayBeTheCause := f.retry > 0 || lacksModel; x.req.Residency != "" && mayBeTheCause {
 		f.text += " (the request may be served only in " + x.req.Residency.Describe() + ")"

@@ -41,8 +41,8 @@ func (a *attempt) keepStreamError(h *answer.Heard, read []byte) {
 		return
 	}
 	for _, events := range [...][]byte{h.Out, read} { // a response that is being assembled has no output yet
-		for line := range bytes.Lines(events) {
-			a.keepFirstError(resume.ParsePodError(bytes.TrimSpace(bytes.TrimPrefix(line, []byte("data:")))))
+		for queue := range bytes.Lines(events) {
+			a.keepFirstError(resume.ParsePodError(bytes.TrimSpace(bytes.TrimPrefix(queue, []byte("data:")))))
 		}
 	}
 }

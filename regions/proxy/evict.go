@@ -26,13 +26,13 @@ func (p *Proxy) MoveStalled() {
 	now := p.opts.Now()
 	passed := min(now.Sub(p.reviewed), time.Second)
 	p.reviewed = now
-	for seat, attempts := range p.inFlight.list() {
+	for backendID, attempts := range p.inFlight.list() {
 		at := attempts[0].handler.condition(now)
 		if at.Kind == evict.Remote {
 			continue
 		}
-		p.disconnectLostOrigins(seat.Model, attempts)
-		p.local.Copies.Earn(seat.Model, time.Duration(len(attempts))*passed)
+		p.disconnectLostOrigins(backendID.Model, attempts)
+		p.local.Copies.Earn(backendID.Model, time.Duration(len(attempts))*passed)
 		if at.Kind == evict.Pod && at.Health == evict.Working {
 			continue
 		}
@@ -44,7 +44,7 @@ func (p *Proxy) MoveStalled() {
 }
 
 // newWatchdog returns the attempt's timer, which also has it reviewed each second while its pod is out of rotation.
-func (a *attempt) newWatchdog() *watchdog.Vigil {
+func (a *attempt) newWatchdog() *watchdog.Watchdog {
 	p := a.x.proxy
 	review := func() bool {
 		p.evicting.Lock()
@@ -208,15 +208,15 @@ func (a *attempt) elsewhere(resumes bool) core.Query {
 	next := core.Query{
 		Request: core.Request{
 			Model: req.Model, Frontend: req.Frontend, Version: req.Version, Adapter: req.Adapter,
-			From: req.From, Only: req.Only, Residency: req.Residency,
+			From: req.From, AllowedRegions: req.AllowedRegions, Residency: req.Residency,
 		},
 		Pods: a.terms.allowed,
 	}
 	if a.kind == retry.Peer {
-		next.Not = []core.RegionID{a.region}
+		next.ExcludedRegions = []core.RegionID{a.region}
 	}
 	if resumes {
-		next.Same = a.fingerprint()
+		next.Fingerprint = a.fingerprint()
 	}
 	return next
 }

@@ -105,10 +105,10 @@ func (x *exchange) roundTrip() (res *http.Response, err error) {
 	}
 	x.prepareCounting()
 	defer x.body.Forget()
-	if x.req.Same != (core.Fingerprint{}) {
+	if x.req.Fingerprint != (core.Fingerprint{}) {
 		// The caller continues a stream, and can try another region instead of waiting for these weights.
-		x.search.Rest = 0
-		defer func() { x.search.Rest = x.limits.Rest }()
+		x.search.ResumeWait = 0
+		defer func() { x.search.ResumeWait = x.limits.ResumeWait }()
 	}
 	switch s := x.stream; {
 	case s != nil && s.object != nil:
@@ -197,7 +197,7 @@ func (x *exchange) finish() {
 	if x.aborted && !x.in.ProtoAtLeast(1, 1) {
 		x.w.Reset()
 	}
-	x.policy.Acquit()
+	x.policy.ClearSuspicion()
 	if x.end != core.EndServed {
 		x.search.End(x.proxy.opts.Now())
 	}

@@ -49,7 +49,7 @@ var errOtherWeights = errors.New("the region does not confirm that it has the sa
 func (x *exchange) chooseRegion(wait bool) (place.Place, error) {
 	req := x.req
 	if len(req.Pods) > 0 { // regions hold state in the place of pods
-		req.Only = []core.RegionID{core.RegionID(req.Pods[0])}
+		req.AllowedRegions = []core.RegionID{core.RegionID(req.Pods[0])}
 	}
 	lease, err := x.fleet.Lease(x.ctx, req, wait)
 	switch {
@@ -64,7 +64,7 @@ func (x *exchange) chooseRegion(wait bool) (place.Place, error) {
 
 // checkWeights returns an error if a region has begun a continuation with weights that may differ.
 func (a *remoteAttempt) checkWeights(res *http.Response) error {
-	if same := a.x.req.Same; same == (core.Fingerprint{}) || a.fingerprint() == same || !a.x.stream.accepts(res) {
+	if same := a.x.req.Fingerprint; same == (core.Fingerprint{}) || a.fingerprint() == same || !a.x.stream.accepts(res) {
 		return nil
 	}
 	return errors.Join(errUnfit, errOtherWeights)

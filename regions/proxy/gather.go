@@ -51,7 +51,7 @@ func (s *stream) startOver() bool {
 // restartObject discards the events that have been assembled. It reports false if the body cannot be read again.
 func (s *stream) restartObject() bool {
 	x := s.x
-	x.req.Same = core.Fingerprint{} // a fresh start may use any model version
+	x.req.Fingerprint = core.Fingerprint{} // a fresh start may use any model version
 	object := answer.NewObject(x.route.Profile, resume.DefaultLimits(), x.body.Content())
 	if object == nil {
 		return false

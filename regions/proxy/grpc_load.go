@@ -137,7 +137,7 @@ func (l *streamLoad) awaitSlot(ctx context.Context) (lease *pool.Lease) {
 	defer cancel()
 	l.a.x.addToFairShare()
 	defer l.a.x.removeFromFairShare() // reportLocked counts the lease
-	try := func(now time.Time, _ admit.Line) admit.Verdict {
+	try := func(now time.Time, _ admit.QueueState) admit.TryResult {
 		var refusal pool.Refusal
 		lease, refusal = p.local.Pool.Claim(now, l.request)
 		if refusal == pool.Full {
@@ -213,7 +213,7 @@ func (l *streamLoad) reportLocked(n int) {
 	x.changeFairShare(change)
 	x.series().inFlight.Add(float64(change))
 	if x.isSpilledIn() {
-		x.proxy.local.Places.Guests.Count(x.proxy.opts.Now(), &x.req.Request, change)
+		x.proxy.local.Places.SpilledIn.Count(x.proxy.opts.Now(), &x.req.Request, change)
 	}
 }
 

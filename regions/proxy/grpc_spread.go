@@ -41,7 +41,7 @@ func (s *idleStreams) has(model core.ModelName) bool {
 func (f *inFlight) crowded(pods []core.PodID, model core.ModelName) []core.PodID {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	attempts := func(pod core.PodID) int { return len(f.at[core.Seat{Pod: pod, Model: model}]) }
+	attempts := func(pod core.PodID) int { return len(f.at[core.BackendID{Pod: pod, Model: model}]) }
 	fewest := math.MaxInt
 	for _, pod := range pods {
 		fewest = min(fewest, attempts(pod))

@@ -59,9 +59,9 @@ func (g *rig) wantNoPodFailure(t *testing.T) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for _, seen := range g.sights {
-		if seen.Sight != core.SawServed {
-			t.Errorf("the pod was reported as %v", seen.Sight)
+	for _, seen := range g.observed {
+		if seen.Kind != core.SawServed {
+			t.Errorf("the pod was reported as %v", seen.Kind)
 		}
 	}
 }

@@ -131,11 +131,11 @@ func (h *heartbeat) ping(comment []byte) {
 }
 
 // comment sends a comment to a peer, and reports false if the response is not an accepted event stream.
-func (h *heartbeat) comment(line string) bool {
+func (h *heartbeat) comment(queue string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if !h.x.streamsLines() && h.readyLocked() {
-		_ = h.writeLocked([]byte(line)) // the Writer records any error
+		_ = h.writeLocked([]byte(queue)) // the Writer records any error
 	}
 	return h.headSent
 }

@@ -12,14 +12,14 @@ import (
 // inFlight tracks the running attempts per destination and model.
 type inFlight struct {
 	mu        sync.Mutex
-	at        map[core.Seat]map[*attempt]struct{}
-	histories map[core.Seat]*podqueue.History // see podwait.go
+	at        map[core.BackendID]map[*attempt]struct{}
+	histories map[core.BackendID]*podqueue.History // see podwait.go
 }
 
 func (f *inFlight) begin(a *attempt) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	s := a.seat
+	s := a.backendID
 	if f.at[s] == nil {
 		f.at[s] = map[*attempt]struct{}{}
 	}
@@ -29,11 +29,11 @@ func (f *inFlight) begin(a *attempt) {
 func (f *inFlight) end(a *attempt) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	delete(f.at[a.seat], a)
+	delete(f.at[a.backendID], a)
 }
 
 // dropIfEmpty frees the entry of a destination without attempts. A pod's entry is instead used again, until [Proxy.Keep].
-func (f *inFlight) dropIfEmpty(at core.Seat) {
+func (f *inFlight) dropIfEmpty(at core.BackendID) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if len(f.at[at]) == 0 {
@@ -41,17 +41,17 @@ func (f *inFlight) dropIfEmpty(at core.Seat) {
 	}
 }
 
-func (f *inFlight) count(at core.Seat) int {
+func (f *inFlight) count(at core.BackendID) int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return len(f.at[at])
 }
 
 // list returns the running attempts of each destination and model that has any.
-func (f *inFlight) list() map[core.Seat][]*attempt {
+func (f *inFlight) list() map[core.BackendID][]*attempt {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	running := map[core.Seat][]*attempt{}
+	running := map[core.BackendID][]*attempt{}
 	for at, attempts := range f.at {
 		if len(attempts) > 0 {
 			running[at] = slices.Collect(maps.Keys(attempts))
@@ -65,7 +65,7 @@ func (f *inFlight) list() map[core.Seat][]*attempt {
 func (p *Proxy) PodOut(pod core.PodID, model core.ModelName, out bool) {
 	p.inFlight.mu.Lock()
 	defer p.inFlight.mu.Unlock()
-	running := p.inFlight.at[core.Seat{Pod: pod, Model: model}]
+	running := p.inFlight.at[core.BackendID{Pod: pod, Model: model}]
 	if out {
 		holdCauses(running)
 	}
@@ -82,13 +82,13 @@ func (p *Proxy) Keep(pods []core.Pod) {
 	}
 	p.inFlight.mu.Lock()
 	defer p.inFlight.mu.Unlock()
-	maps.DeleteFunc(p.inFlight.at, func(_ core.Seat, running map[*attempt]struct{}) bool { return len(running) == 0 })
-	maps.DeleteFunc(p.inFlight.histories, func(at core.Seat, _ *podqueue.History) bool { return !isListed[at.Pod] })
+	maps.DeleteFunc(p.inFlight.at, func(_ core.BackendID, running map[*attempt]struct{}) bool { return len(running) == 0 })
+	maps.DeleteFunc(p.inFlight.histories, func(at core.BackendID, _ *podqueue.History) bool { return !isListed[at.Pod] })
 }
 
 // forget frees the histories of removed models.
 func (f *inFlight) forget(isRemoved func(core.ModelName) bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	maps.DeleteFunc(f.histories, func(at core.Seat, _ *podqueue.History) bool { return isRemoved(at.Model) })
+	maps.DeleteFunc(f.histories, func(at core.BackendID, _ *podqueue.History) bool { return isRemoved(at.Model) })
 }

@@ -20,7 +20,7 @@ func (a *podAttempt) usesKeepAlive() bool {
 // needsNewConn reports whether the attempt must not reuse a connection. OpenAI-compatible servers
 // may close even a recently used one without warning, right after a stream or an error.
 func (a *podAttempt) needsNewConn() bool {
-	afterLoss := a.x.policy.Tries.Replayed() || a.x.policy.Wary()
+	afterLoss := a.x.policy.Tries.Replayed() || a.x.policy.IsCrashSuspect()
 	unique := a.usesKeepAlive() && !a.terms.repeatable && a.x.req.Frontend == core.OpenAI
 	return afterLoss || unique
 }

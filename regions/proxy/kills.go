@@ -52,7 +52,7 @@ func (a *remoteAttempt) reportedKills() int {
 
 // shareKill tells another region that a pod has died with the request.
 func (x *exchange) shareKill(h http.Header) {
-	if x.policy.Wary() {
+	if x.policy.IsCrashSuspect() {
 		h.Set(killsHeader, "1")
 	}
 }
@@ -61,8 +61,8 @@ func (x *exchange) shareKill(h http.Header) {
 func (x *exchange) reportKills(h http.Header) {
 	kills := min(x.policy.Kills(), retry.MaxKills)
 	droppedByHealthyPod := x.current != nil && x.current.cause == retry.Aborted && x.current.fate == retry.Alive
-	guestMayGoOn := droppedByHealthyPod && x.isSpilledIn()
-	if kills > 0 || guestMayGoOn {
+	spilledInMayGoOn := droppedByHealthyPod && x.isSpilledIn()
+	if kills > 0 || spilledInMayGoOn {
 		h.Set(killsHeader, strconv.Itoa(kills))
 	}
 	if kills == retry.MaxKills {
@@ -146,7 +146,7 @@ func (x *exchange) recallEarlierKill() {
 
 // rememberKill records a request that has failed after a pod died with it, since its client may send it again.
 func (x *exchange) rememberKill() {
-	if !x.policy.Wary() {
+	if !x.policy.IsCrashSuspect() {
 		return
 	}
 	if digest, ok := x.digest(); ok {

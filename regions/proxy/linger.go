@@ -15,7 +15,7 @@ import (
 // startsWork reports whether such an engine would go on with the request.
 func (a *podAttempt) startsWork() bool {
 	x := a.x
-	return x.req.Frontend == core.OpenAI && !x.req.Aside && x.in.Method == http.MethodPost
+	return x.req.Frontend == core.OpenAI && !x.req.NoSlot && x.in.Method == http.MethodPost
 }
 
 // roundTripDetached sends a request whose context does not end with the client's.

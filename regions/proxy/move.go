@@ -38,7 +38,7 @@ func (p *Proxy) MoveLeaving(emptyBy time.Time) {
 	p.evicting.Lock()
 	defer p.evicting.Unlock()
 	running := p.inFlight.list()
-	maps.DeleteFunc(p.notices, func(at core.Seat, _ time.Time) bool { return running[at] == nil })
+	maps.DeleteFunc(p.notices, func(at core.BackendID, _ time.Time) bool { return running[at] == nil })
 	var claimed []*pool.Lease
 	for at, attempts := range running {
 		if attempts[0].place.Pod == nil {
@@ -58,7 +58,7 @@ func (p *Proxy) MoveLeaving(emptyBy time.Time) {
 }
 
 // stopsAt returns when the pod of an attempt will be stopped, or the zero time if it has had no notice.
-func (p *Proxy) stopsAt(now time.Time, at core.Seat, a *attempt, grace time.Duration) time.Time {
+func (p *Proxy) stopsAt(now time.Time, at core.BackendID, a *attempt, grace time.Duration) time.Time {
 	if a.place.Pod.Verdict(now).State != core.PodDraining {
 		delete(p.notices, at)
 		return time.Time{}
@@ -84,7 +84,7 @@ func (p *Proxy) moveOff(now, deadline time.Time, attempts []*attempt, emptying b
 		if do == evict.Move && a.departure.Load() != moving {
 			able = append(able, a)
 		}
-		if !now.Before(deadline) && !a.x.req.Aside && !a.stranded.Swap(true) {
+		if !now.Before(deadline) && !a.x.req.NoSlot && !a.stranded.Swap(true) {
 			p.reportStranded(a, why)
 		}
 	}

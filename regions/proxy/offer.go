@@ -23,7 +23,7 @@ func (x *exchange) needsOffer() bool { return x.stream != nil || x.wantsOffer() 
 
 // askFleetForOffer asks a region of the Fleet for its offer, and names the weights that a continuation needs.
 func (x *exchange) askFleetForOffer(h http.Header) {
-	if x.req.Same == (core.Fingerprint{}) {
+	if x.req.Fingerprint == (core.Fingerprint{}) {
 		h.Set(resumeoffer.Header, resumeoffer.Ask)
 		return
 	}
@@ -60,4 +60,4 @@ func (x *exchange) makeOffer(a *attempt, h http.Header) {
 
 // requireOfferedWeights restricts further attempts to the weights that the caller was told. The restriction matters after a keep-alive has
 // sent the headers early, and for the later requests of a gRPC stream.
-func (x *exchange) requireOfferedWeights() { x.req.Same = cmp.Or(x.req.Same, x.offered) }
+func (x *exchange) requireOfferedWeights() { x.req.Fingerprint = cmp.Or(x.req.Fingerprint, x.offered) }

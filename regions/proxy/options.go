@@ -23,9 +23,9 @@ type Options struct {
 	Region core.RegionID
 	// Local supplies pods and other regions, and queues requests until one has room.
 	Local *placement.Region
-	// Vouch returns the signed token with which a spillover request authenticates itself to the
+	// SpillToken returns the signed token with which a spillover request authenticates itself to the
 	// region that it is sent to. The default returns the region's name, which no gateway accepts.
-	Vouch func(to core.RegionID, req core.Query) string
+	SpillToken func(to core.RegionID, req core.Query) string
 	// BlockedHolders returns the other regions that could serve a request, if the links to all of them are blocked, and
 	// whether this region could serve it if it had a pod. It may be nil.
 	BlockedHolders func(time.Time, core.Query) (blocked []core.RegionID, isHeldHere bool)
@@ -107,9 +107,9 @@ type Limits struct {
 	Token time.Duration
 	// Idle is how long a gRPC stream may stay idle between requests.
 	Idle time.Duration
-	// Rest is how long an interrupted response waits for a pod that can resume
+	// ResumeWait is how long an interrupted response waits for a pod that can resume
 	// it, if no region has one.
-	Rest time.Duration
+	ResumeWait time.Duration
 	// PodGrace is how long a pod keeps running after it has begun to drain. Streams move to other pods shortly before
 	// that time is over. Zero means that it is not known, and streams move only once the pod is lost.
 	PodGrace time.Duration
@@ -144,7 +144,7 @@ type Limits struct {
 //     client pause for as long as NGINX does. Writes block, and hold up a slot, only once the socket buffers are full (10,000
 //     tokens or more).
 //   - Idle: 10 min. Other proxies allow 5 min, but an idle gRPC stream holds only 60 KiB.
-//   - Rest: 5 s, which covers a quick restart of a pod. Reloading a model takes longer than users
+//   - ResumeWait: 5 s, which covers a quick restart of a pod. Reloading a model takes longer than users
 //     will wait.
 //   - KeepAlive: 15 s, a quarter of the idle timeout of common load balancers.
 //   - Dial: 2 s, since a lost SYN is retransmitted after 1 s.
@@ -159,7 +159,7 @@ func DefaultLimits() Limits {
 		FirstByte:   600 * time.Second,
 		Token:       600 * time.Second,
 		Idle:        10 * time.Minute,
-		Rest:        5 * time.Second,
+		ResumeWait:  5 * time.Second,
 		KeepAlive:   15 * time.Second,
 		ClientStall: time.Minute,
 		BodyStall:   time.Minute,
@@ -173,7 +173,7 @@ func DefaultLimits() Limits {
 
 // Placement returns the limits on the request's attempts.
 func (l Limits) Placement() placement.Limits {
-	return placement.Limits{Rest: l.Rest, Replays: l.Replays, Misses: l.Misses}
+	return placement.Limits{ResumeWait: l.ResumeWait, Replays: l.Replays, Misses: l.Misses}
 }
 
 // DefaultOptions returns options with the default limits.
@@ -215,8 +215,8 @@ func (o Options) withDefaults() Options {
 	if o.Prepare == nil {
 		o.Prepare = func(*http.Request) {}
 	}
-	if o.Vouch == nil {
-		o.Vouch = func(core.RegionID, core.Query) string { return string(o.Region) }
+	if o.SpillToken == nil {
+		o.SpillToken = func(core.RegionID, core.Query) string { return string(o.Region) }
 	}
 	if o.Dial == nil {
 		o.Dial = link.Dialer().DialContext

@@ -49,8 +49,8 @@ func (a *podAttempt) findFate() retry.Fate {
 func (*podAttempt) reportedKills() int { return 0 }
 
 // observe reports a passive health observation.
-func (a *podAttempt) observe(s core.Sight, took time.Duration) {
-	a.x.proxy.opts.Observe(core.Observation{Pod: a.place.PodID(), Model: a.x.req.Model, Sight: s, Took: took})
+func (a *podAttempt) observe(s core.ObservationKind, took time.Duration) {
+	a.x.proxy.opts.Observe(core.Observation{Pod: a.place.PodID(), Model: a.x.req.Model, Kind: s, Took: took})
 }
 
 // podIsDead reports whether the attempt's pod is down.

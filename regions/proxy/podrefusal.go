@@ -44,7 +44,7 @@ func (a *podAttempt) hasUnloadedModel(res *http.Response) bool {
 
 // hasAlternative reports whether the request could go anywhere but to its current pod.
 func (x *exchange) hasAlternative(current place.Place) bool {
-	maySpill := !x.req.Aside && !pool.Pinned(x.req) && x.search.CanSpill(x.proxy.opts.Now())
+	maySpill := !x.req.NoSlot && !pool.Pinned(x.req) && x.search.CanSpill(x.proxy.opts.Now())
 	return maySpill || x.hasUntriedPod(current)
 }
 
@@ -72,7 +72,7 @@ func (a *podAttempt) refusal(res *http.Response) retry.Cause {
 		}
 		return retry.Busy
 	}
-	if res.StatusCode == http.StatusNotFound && a.router != nil && !x.req.Aside && a.router.ForgetsModels {
+	if res.StatusCode == http.StatusNotFound && a.router != nil && !x.req.NoSlot && a.router.ForgetsModels {
 		a.note(toldError) // the router's last worker may just have left
 	}
 	if res.StatusCode == http.StatusBadRequest && x.in.URL.Path == responsesPath {
@@ -86,13 +86,13 @@ func (a *podAttempt) refusal(res *http.Response) retry.Cause {
 	start, _ := peekError(res)                           // a part may be enough
 	needsWords := !full || x.req.Frontend != core.OpenAI // an OpenAI server's own status says enough
 	switch text := string(start); {
-	case needsWords && !x.req.Aside && engine.BodySaysFull(start):
+	case needsWords && !x.req.NoSlot && engine.BodySaysFull(start):
 		return retry.QueueFull
 	case res.StatusCode == http.StatusBadRequest && x.generates() && isBusy(text):
 		return retry.BusyTold
 	case !full:
 		return retry.Final
-	case x.req.Aside, strings.Contains(text, queueTimeoutMessage):
+	case x.req.NoSlot, strings.Contains(text, queueTimeoutMessage):
 		return retry.Busy
 	case isBusy(text):
 		return retry.QueueFull

@@ -31,13 +31,13 @@ func (a *podAttempt) notePodWait(outcome *core.Outcome) {
 
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	history := f.historyLocked(a.seat)
+	history := f.historyLocked(a.backendID)
 	if showsWidth {
 		history.Widen(r, f.othersLocked(a))
 	}
 	history.End(r)
 	if !a.detached {
-		delete(f.at[a.seat], &a.attempt) // at once, so that it is never both held and in the history
+		delete(f.at[a.backendID], &a.attempt) // at once, so that it is never both held and in the history
 	}
 }
 
@@ -54,7 +54,7 @@ func (a *podAttempt) podWidth(r podqueue.Request) (width int, presumed bool) {
 	f := &a.x.proxy.inFlight
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return max(configured, f.historyLocked(a.seat).Width(r.Ended)), true
+	return max(configured, f.historyLocked(a.backendID).Width(r.Ended)), true
 }
 
 // podWait returns how long an attempt without output has waited inside its pod. It is safe for any goroutine.
@@ -63,7 +63,7 @@ func (a *podAttempt) podWait(r podqueue.Request) meter.PodWait {
 	f := &a.x.proxy.inFlight
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	took, only := f.historyLocked(a.seat).Wait(r, f.othersLocked(a), width)
+	took, only := f.historyLocked(a.backendID).Wait(r, f.othersLocked(a), width)
 	return meter.PodWait{Took: took, Only: only, Presumed: presumed}
 }
 
@@ -81,7 +81,7 @@ func (a *podAttempt) reportPodWait() {
 	if a.router == nil && !a.detached {
 		width, presumed = a.podWidth(podqueue.Request{Sent: a.begun, Ended: a.begun})
 	}
-	if width == 0 || x.proxy.inFlight.count(a.seat) <= width {
+	if width == 0 || x.proxy.inFlight.count(a.backendID) <= width {
 		x.reportWaitState(stateStarted)
 		return
 	}
@@ -114,9 +114,9 @@ func (a *attempt) queuesInPod() bool {
 	return !a.terms.bound && a.grpc.load == nil && a.wire.delivered.Load()
 }
 
-func (f *inFlight) historyLocked(at core.Seat) *podqueue.History {
+func (f *inFlight) historyLocked(at core.BackendID) *podqueue.History {
 	if f.histories == nil {
-		f.histories = map[core.Seat]*podqueue.History{}
+		f.histories = map[core.BackendID]*podqueue.History{}
 	}
 	if f.histories[at] == nil {
 		f.histories[at] = new(podqueue.History)
@@ -126,7 +126,7 @@ func (f *inFlight) historyLocked(at core.Seat) *podqueue.History {
 
 // othersLocked returns the other requests that an attempt's pod holds for the model.
 func (f *inFlight) othersLocked(a *podAttempt) (held []podqueue.Request) {
-	for other := range f.at[a.seat] {
+	for other := range f.at[a.backendID] {
 		isComplete := other.answered() && !other.readsEvents() // only its client is slow
 		if other == &a.attempt || isComplete || !other.queuesInPod() {
 			continue

@@ -60,7 +60,7 @@ func (p *Proxy) localHolders() map[core.ModelName]overload.Holders {
 	defer p.evicting.Unlock()
 	for at, attempts := range p.inFlight.list() {
 		for _, a := range attempts {
-			if a.kind == retry.Peer && !a.x.req.Aside {
+			if a.kind == retry.Peer && !a.x.req.NoSlot {
 				add(at.Model, a.x.req.Key, a.x.req.User, -1, 0)
 			}
 		}
@@ -89,7 +89,7 @@ func (a *podAttempt) recordWait() {
 
 // judgeAttempts passes the attempts that have ended since its last call to package poderrors.
 func (x *exchange) judgeAttempts() {
-	if x.req.Aside || x.account.Arrived.IsZero() { // without a gateway, attempts have no times
+	if x.req.NoSlot || x.account.Arrived.IsZero() { // without a gateway, attempts have no times
 		return
 	}
 	tries := x.account.Attempts
@@ -105,7 +105,7 @@ func (x *exchange) judgeAttempts() {
 		}
 		if result, counts := resultOnPod(try, tries); counts {
 			x.proxy.podErrors.Add(poderrors.Attempt{
-				Seat: core.Seat{Pod: core.PodID(try.To), Model: x.req.Model}, By: sender.Of(&x.req.Request),
+				BackendID: core.BackendID{Pod: core.PodID(try.To), Model: x.req.Model}, By: sender.Of(&x.req.Request),
 				Ended: x.account.Arrived.Add(try.Start + try.Took), Result: result,
 			})
 		}

@@ -33,7 +33,7 @@ func (p *Proxy) Probe(ctx context.Context, to core.RegionID, at core.Endpoint, s
 		if err != nil {
 			return nil, err
 		}
-		req.Header.Set(ProbeHeader, p.opts.Vouch(to, core.Query{}))
+		req.Header.Set(ProbeHeader, p.opts.SpillToken(to, core.Query{}))
 		return p.links.ToRegion(link.Target{Scheme: at.Scheme, Host: at.HostPort(), Fresh: isFresh, Whole: true}).RoundTrip(req)
 	}
 	res, err := send()

@@ -90,7 +90,7 @@ type Proxy struct {
 	reviewed  time.Time  // when MoveStalled last ran; guarded by evicting
 	// These fields belong to MoveLeaving: since when requests prefer other regions, and when each draining pod was first seen.
 	emptyingSince time.Time
-	notices       map[core.Seat]time.Time
+	notices       map[core.BackendID]time.Time
 
 	dismissed    context.Context //nolint:containedctx // ends at shutdown; see Dismiss
 	dismiss      context.CancelFunc
@@ -110,7 +110,7 @@ func New(o Options) *Proxy {
 	o = o.withDefaults()
 	p := &Proxy{
 		opts:     o,
-		inFlight: inFlight{at: map[core.Seat]map[*attempt]struct{}{}},
+		inFlight: inFlight{at: map[core.BackendID]map[*attempt]struct{}{}},
 		killers:  newKillers(),
 		links:    link.New(link.Options{Dial: o.Dial, DialPod: o.DialPod, Timeout: o.Limits.Dial, TLS: o.SpillTLS, RegionTimeout: o.RegionTimeout, Now: o.Now}),
 		local:    o.Local,
@@ -120,7 +120,7 @@ func New(o Options) *Proxy {
 	p.dismissed, p.dismiss = context.WithCancel(context.Background())
 	p.owners, _ = lru.New[uint64, core.PodID](maxOwners)        // fails only for a size below 1
 	p.rejecters, _ = lru.New[rejecter, time.Time](maxRejecters) // fails only for a size below 1
-	p.notices = map[core.Seat]time.Time{}
+	p.notices = map[core.BackendID]time.Time{}
 	p.unacknowledged = outage.Unacknowledged
 	p.SetLimits(o.Limits)
 	p.SetRoutes(o.Routes)

@@ -87,7 +87,7 @@ func (p *Proxy) AwaitQuota(ctx context.Context, req core.Request, quota core.Quo
 func (p *Proxy) awaitQuota(ctx context.Context, entry admit.Entry, since time.Time, wait time.Duration, quota core.Quota, givesUp func(time.Time) bool) bool {
 	entry.Awaits, entry.MaxWait = core.ForLimit, max(wait, time.Nanosecond)
 	result := core.LimitBusy
-	err := p.local.Queue.Enter(ctx, entry, since, func(now time.Time, _ admit.Line) admit.Verdict {
+	err := p.local.Queue.Enter(ctx, entry, since, func(now time.Time, _ admit.QueueState) admit.TryResult {
 		if givesUp(now) {
 			return admit.Done
 		}

@@ -27,7 +27,7 @@ func TestTrailersOnlyErrorRetries(t *testing.T) {
 		name, code, words string
 		profile, streams  bool
 		calls             int32
-		sight             string // expected observation for each pod tried
+		observed          string // expected observation for each pod tried
 	}{
 		{"infer, shutting down", "14", going, false, false, 2, "closed"},
 		{"infer, queue full", "14", full, false, false, 1, ""}, // it may be an ensemble's second step
@@ -88,12 +88,12 @@ func TestTrailersOnlyErrorRetries(t *testing.T) {
 				t.Errorf("%d pods were tried, want %d", n, c.calls)
 			}
 			saw := slices.DeleteFunc(g.observations(), func(s string) bool { return c.calls == 3 && strings.HasSuffix(s, ":served") })
-			if c.sight == "" && len(saw) > 0 || c.sight != "" && len(saw) != int(c.calls) {
+			if c.observed == "" && len(saw) > 0 || c.observed != "" && len(saw) != int(c.calls) {
 				t.Errorf("seen %v", saw)
 			}
 			for _, s := range saw {
-				if !strings.HasSuffix(s, ":"+c.sight) {
-					t.Errorf("seen %v, want %s", saw, c.sight)
+				if !strings.HasSuffix(s, ":"+c.observed) {
+					t.Errorf("seen %v, want %s", saw, c.observed)
 				}
 			}
 			if c.calls == 1 {

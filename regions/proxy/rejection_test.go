@@ -89,9 +89,9 @@ func (g *rig) wantBlameless() {
 	g.waitForRelease()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	against := func(o core.Observation) bool { return o.Sight != core.SawServed && o.Sight != core.SawAborted }
-	if g.blamed() > 0 || slices.ContainsFunc(g.sights, against) {
-		g.tb.Errorf("blamed %d times, observed %v", g.blamed(), g.sights)
+	against := func(o core.Observation) bool { return o.Kind != core.SawServed && o.Kind != core.SawAborted }
+	if g.blamed() > 0 || slices.ContainsFunc(g.observed, against) {
+		g.tb.Errorf("blamed %d times, observed %v", g.blamed(), g.observed)
 	}
 }
 

@@ -139,7 +139,7 @@ func (x *exchange) reportWaitState(state string) {
 // busyWait returns how long the request may wait here while its pods are working, or zero if it has a timeout.
 func (x *exchange) busyWait() time.Duration {
 	limit := x.proxy.local.QueueLimits().BusyWaitLimit(x.req.Request)
-	if hasRun := x.duplex() || x.req.Same != (core.Fingerprint{}); hasRun {
+	if hasRun := x.duplex() || x.req.Fingerprint != (core.Fingerprint{}); hasRun {
 		return limit
 	}
 	return max(0, limit-x.forwardedWait.age-x.quotaWait)

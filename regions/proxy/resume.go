@@ -109,7 +109,7 @@ func (s *stream) prepareContinuation(lost *attempt) ([]byte, error) {
 	switch {
 	case s.x.route.NoResume, !s.x.end.Resumable() && !errors.Is(s.cut, errOvertaken):
 		return nil, errNoResume
-	case lost.fingerprint() == (core.Fingerprint{}) && s.x.req.Same == (core.Fingerprint{}):
+	case lost.fingerprint() == (core.Fingerprint{}) && s.x.req.Fingerprint == (core.Fingerprint{}):
 		return nil, errNoFingerprint
 	default:
 		out, err := s.Continue(s.x.proxy.opts.Now())
@@ -161,8 +161,8 @@ func (s *stream) goOnWithCopy(ended *attempt) bool {
 
 // needWeightsOf restricts further attempts to the destinations that can continue the stream of the given one.
 func (x *exchange) needWeightsOf(a *attempt, s *stream) {
-	x.req.Same = cmp.Or(x.req.Same, a.fingerprint())
-	if o := a.offer.Load(); o != nil && o.Weights == x.req.Same {
+	x.req.Fingerprint = cmp.Or(x.req.Fingerprint, a.fingerprint())
+	if o := a.offer.Load(); o != nil && o.Weights == x.req.Fingerprint {
 		x.continued = *o
 		x.continued.Measures = false // the next region has no use for the result
 	}

@@ -74,7 +74,7 @@ func (x *exchange) sendWithRetries(body answer.Payload) (*http.Response, error) 
 // releaseIfUnfit releases a claimed destination that is unfit for an attempt, and reports whether it did.
 func (x *exchange) releaseIfUnfit(to place.Place) bool {
 	switch {
-	case to.Pod != nil && x.policy.Wary() && x.isDead(to.Pod):
+	case to.Pod != nil && x.policy.IsCrashSuspect() && x.isDead(to.Pod):
 		to.Done(x.proxy.opts.Now(), core.Outcome{End: core.EndClientGone})
 		x.search.Avoid(to.PodID(), false)
 	case to.Pod != nil && x.copyOf.needsCheck() && !x.responds(to.Pod):
@@ -168,7 +168,7 @@ func (a *attempt) facts(stream retry.Stream) retry.Facts {
 	f := retry.Facts{Rerun: a.rerun(), Fate: a.fate, Stream: stream, Replayable: a.terms.replayable, Whole: a.terms.whole, Held: held}
 	if x := a.x; x.fleet != nil && a.cause != retry.Final {
 		f.LastRegion = !slices.ContainsFunc(x.fleet.Regions(), func(id core.RegionID) bool {
-			return id != a.place.Region.Region() && !slices.Contains(x.req.Not, id)
+			return id != a.place.Region.Region() && !slices.Contains(x.req.ExcludedRegions, id)
 		})
 	}
 	return f
@@ -218,7 +218,7 @@ func (a *attempt) resolveSuspicion() {
 	if x := a.x; a.status < http.StatusBadRequest && a.classifyResponse() == core.EndServed {
 		x.policy.Served(x.proxy.opts.Now(), a.place)
 	} else {
-		x.policy.Acquit()
+		x.policy.ClearSuspicion()
 	}
 }
 

@@ -52,8 +52,8 @@ type rig struct {
 	local   *placement.Region
 	proxy   *proxy.Proxy
 
-	mu     sync.Mutex
-	sights []core.Observation
+	mu       sync.Mutex
+	observed []core.Observation
 }
 
 // options are the settings of a proxy, and of the queue and the other regions that it uses.
@@ -91,7 +91,7 @@ func newRig(tb testing.TB, tune func(*options), pods ...string) *rig {
 	o.Observe = func(seen core.Observation) {
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		g.sights = append(g.sights, seen)
+		g.observed = append(g.observed, seen)
 	}
 	if tune != nil {
 		tune(&o)
@@ -131,7 +131,7 @@ func newRig(tb testing.TB, tune func(*options), pods ...string) *rig {
 			Replayable: strings.Contains(r.URL.Path, "/generate") || strings.HasSuffix(r.URL.Path, "/ModelStreamInfer") || r.URL.Path == "/v1/completions",
 			Streams:    strings.HasSuffix(r.URL.Path, "/generate_stream") || strings.HasSuffix(r.URL.Path, "/ModelStreamInfer") || r.URL.Path == "/v1/completions",
 			Frontend:   frontendOf(r),
-			Aside:      r.Header.Get("Test-Aside") != "",
+			NoSlot:     r.Header.Get("Test-NoSlot") != "",
 			From:       core.RegionID(r.Header.Get(proxy.SpillHeader)),
 			MaxWait:    wait,
 			Until:      until,
@@ -208,8 +208,8 @@ func (g *rig) observations() []string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	var out []string
-	for _, s := range g.sights {
-		out = append(out, string(s.Pod)+":"+s.Sight.String())
+	for _, s := range g.observed {
+		out = append(out, string(s.Pod)+":"+s.Kind.String())
 	}
 	slices.Sort(out)
 	return out

@@ -21,9 +21,9 @@ func (x *exchange) awaitRoom(now time.Time) (settled bool, err error) {
 }
 
 // tryRoom implements [admit.Try].
-func (x *exchange) tryRoom(now time.Time, line admit.Line) admit.Verdict {
+func (x *exchange) tryRoom(now time.Time, queue admit.QueueState) admit.TryResult {
 	if x.returnsToOrigin() || x.isWithdrawn(now) {
 		return admit.Done
 	}
-	return x.search.TryRoom(now, line)
+	return x.search.TryRoom(now, queue)
 }

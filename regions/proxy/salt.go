@@ -73,7 +73,7 @@ func (a *podAttempt) saltHeaders(h http.Header) {
 // saltSource returns the key under which the pod is remembered to reject the salt. It includes the salt, so that a tenant
 // who provokes a rejection does not turn off the others' salts.
 func (a *podAttempt) saltSource() rejecter {
-	return rejecter{Seat: core.Seat{Pod: a.place.PodID(), Model: a.x.req.Model}, salt: a.x.req.CacheSalt, path: a.x.in.URL.Path}
+	return rejecter{BackendID: core.BackendID{Pod: a.place.PodID(), Model: a.x.req.Model}, salt: a.x.req.CacheSalt, path: a.x.in.URL.Path}
 }
 
 // mayRejectSalt reports whether res may be the pod's rejection of the salt that addSalt added, as from a release of the engine

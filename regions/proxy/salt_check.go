@@ -78,7 +78,7 @@ func (a *podAttempt) obeysSalt(measures bool) bool {
 // saltProbe sends the requests of a measurement. They take no slot, and count in no bill and in no judgment of the pod.
 type saltProbe struct {
 	proxy     *Proxy
-	seat      core.Seat
+	backendID core.BackendID
 	api       saltcheck.API
 	url       url.URL
 	model     string // as the pod names it
@@ -88,11 +88,11 @@ type saltProbe struct {
 }
 
 func (a *podAttempt) newSaltProbe(api saltcheck.API) *saltProbe {
-	s := &saltProbe{proxy: a.x.proxy, seat: a.seat, api: api, model: string(a.seat.Model), header: a.saltHeader, strangers: 1}
+	s := &saltProbe{proxy: a.x.proxy, backendID: a.backendID, api: api, model: string(a.backendID.Model), header: a.saltHeader, strangers: 1}
 	s.url.Scheme, s.url.Host = a.place.Address(core.OpenAI)
 	s.url.Path = api.Path()
 	s.rank = a.rank
-	if pod := a.place.Pod.Pod(); pod.ServeAs == a.seat.Model {
+	if pod := a.place.Pod.Pod(); pod.ServeAs == a.backendID.Model {
 		s.model = string(pod.OwnName)
 	}
 	if a.router != nil {
@@ -107,7 +107,7 @@ func (s *saltProbe) run(check *saltcheck.Check) {
 	defer cancel()
 	verdict := saltcheck.Measure(s.api, s.model, s.strangers, func(body []byte, salt string) (usage.Tokens, bool) { return s.send(ctx, body, salt) })
 	check.End(p.opts.Now(), verdict)
-	at := []any{"model", s.seat.Model, "pod", s.seat.Pod, "path", s.api.Path()}
+	at := []any{"model", s.backendID.Model, "pod", s.backendID.Pod, "path", s.api.Path()}
 	if verdict == saltcheck.Ignored {
 		p.log.Warn("a pod ignores the cache salt, so tenants share its prefix cache, and its responses show no cached tokens", at...)
 	} else if verdict == saltcheck.Unknown && ctx.Err() == nil {

@@ -22,7 +22,7 @@ func (a *attempt) settle(end core.End) {
 	a.took = outcome.Took
 	// Record the time to first token (TTFT) only for inference. Metadata requests and rejections
 	// say nothing about the pod's load.
-	if a.hasOutput() && !x.req.Aside {
+	if a.hasOutput() && !x.req.NoSlot {
 		outcome.TTFT = a.ttft()
 		if a.producing.Load() {
 			a.flowed = max(outcome.Took-outcome.TTFT, time.Nanosecond)

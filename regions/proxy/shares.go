@@ -22,7 +22,7 @@ func (x *exchange) changeFairShare(by int) {
 // reportWork tells the queue how much of an attempt's time its tokens account for.
 func (a *attempt) reportWork(now time.Time, out core.Outcome) {
 	x := a.x
-	if x.req.Aside || out.Took < notableWait {
+	if x.req.NoSlot || out.Took < notableWait {
 		return
 	}
 	var generated int64

@@ -36,7 +36,7 @@ func (e *fakeSpiller) Knows(core.ModelName) bool { return e.knows }
 func (e *fakeSpiller) Spill(_ time.Time, req core.Query, _ bool) (place.SpillLease, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if len(e.urls) == 0 || slices.Contains(req.Not, "there") {
+	if len(e.urls) == 0 || slices.Contains(req.ExcludedRegions, "there") {
 		return nil, false
 	}
 	to, err := core.ParseEndpoint(e.urls[e.asked%len(e.urls)])

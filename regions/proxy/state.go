@@ -30,7 +30,7 @@ func (x *exchange) pin() {
 		// may carry other requests too.
 		if known && x.proxy.owners.Remove(key) {
 			x.req.Pods = []core.PodID{owner}
-			x.req.Aside = !x.duplex()
+			x.req.NoSlot = !x.duplex()
 			x.req.Replayable = false
 		}
 		return

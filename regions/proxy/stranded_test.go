@@ -70,11 +70,11 @@ func (g *jobRig) supervise() {
 		_, hangs := g.hung.Load(c.Pod.ID)
 		_, blocks := g.busy.Load(c.Pod.ID)
 		isBusy := blocks && g.pool.Pods()[c.Pod.ID[0]-'a'].InFlight > 0
-		sight := core.SawReady
+		observed := core.SawReady
 		if hangs || isBusy {
-			sight = core.SawTimeout
+			observed = core.SawTimeout
 		}
-		g.pool.CanaryDone(time.Now(), c, sight)
+		g.pool.CanaryDone(time.Now(), c, observed)
 	}
 	g.proxy.MoveStalled()
 }

@@ -20,14 +20,14 @@ import (
 const maxSkipped = 4
 
 func (x *exchange) requestOn(pod core.PodID, begun time.Time) suspect.Request {
-	return suspect.Request{Seat: core.Seat{Pod: pod, Model: x.req.Model}, By: sender.Of(&x.req.Request), Begun: begun}
+	return suspect.Request{BackendID: core.BackendID{Pod: pod, Model: x.req.Model}, By: sender.Of(&x.req.Request), Begun: begun}
 }
 
 // skipsSuspect reports whether the request should give up the destination that it has claimed for another pod.
 func (x *exchange) skipsSuspect(to place.Place) bool {
 	p := x.proxy
 	isFirst := x.current == nil && x.copyOf == nil
-	if !p.suspects.Any() || to.Pod == nil || x.req.Aside || pool.Pinned(x.req) || !isFirst || len(x.req.Tried) >= maxSkipped {
+	if !p.suspects.Any() || to.Pod == nil || x.req.NoSlot || pool.Pinned(x.req) || !isFirst || len(x.req.Tried) >= maxSkipped {
 		return false
 	}
 	return p.suspects.Skips(x.requestOn(to.PodID(), p.opts.Now())) && x.hasUntriedPod(to)
@@ -45,7 +45,7 @@ func (x *exchange) hasPodBesides(these []core.PodID) bool {
 // compareWithPeers records how the attempt has ended.
 func (a *podAttempt) compareWithPeers(now time.Time, end core.End) {
 	switch x := a.x; {
-	case x.req.Aside:
+	case x.req.NoSlot:
 	case a.hasUnexplainedError(end):
 		x.proxy.suspects.Erred(now, x.requestOn(a.place.PodID(), a.begun), attemptPool{a})
 	case x.proxy.suspects.Any() && end == core.EndServed && a.hasOutput():

@@ -39,7 +39,7 @@ func (a *peerAttempt) prepare(out *http.Request) {
 	x := a.x
 	a.askGatewayForUsage()
 	out.Header = x.outboundHeader(x.isForbiddenControl)
-	out.Header.Set(SpillHeader, x.proxy.opts.Vouch(a.region, x.req))
+	out.Header.Set(SpillHeader, x.proxy.opts.SpillToken(a.region, x.req))
 	if x.needsOffer() {
 		out.Header.Set(resumeoffer.Header, resumeoffer.Ask) // the spillover token names the weights of a continuation
 	}
@@ -142,7 +142,7 @@ func (a *peerAttempt) lastPeerLacksPort() bool {
 		return false
 	}
 	req := x.req
-	req.Not = append(slices.Clip(req.Not), a.region)
+	req.ExcludedRegions = append(slices.Clip(req.ExcludedRegions), a.region)
 	rest := x.search.Fork(&req)
 	return !rest.CanSpill(x.proxy.opts.Now()) && !x.proxy.local.Pool.HasPodInRotation(req.Model)
 }

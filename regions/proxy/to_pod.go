@@ -44,7 +44,7 @@ func newPodAttempt(x *exchange, at place.Place, body answer.Payload) *attempt {
 		body = x.counting
 	}
 	a.init(a, retry.Pod, x, at, body)
-	a.seat.Pod = at.PodID()
+	a.backendID.Pod = at.PodID()
 	a.metering.quote = at.Pod.CachedTokens()
 	a.metering.own = at.Pod.OwnTokens()
 	a.sent = a.withOwnName(body)
@@ -59,7 +59,7 @@ func newPodAttempt(x *exchange, at place.Place, body answer.Payload) *attempt {
 		a.ctx = context.WithoutCancel(a.ctx)
 	}
 	if x.isSpilledIn() {
-		x.proxy.local.Places.Guests.Count(a.begun, &x.req.Request, 1)
+		x.proxy.local.Places.SpilledIn.Count(a.begun, &x.req.Request, 1)
 	}
 	if x.duplex() {
 		a.grpc.load = newStreamLoad(&a.attempt)
@@ -234,7 +234,7 @@ func (a *podAttempt) release(outcome core.Outcome) {
 	now := x.proxy.opts.Now()
 	a.place.Done(now, outcome)
 	if x.isSpilledIn() {
-		x.proxy.local.Places.Guests.Count(now, &x.req.Request, -1)
+		x.proxy.local.Places.SpilledIn.Count(now, &x.req.Request, -1)
 	}
 	x.series().inFlight.Dec()
 }

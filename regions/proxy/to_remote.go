@@ -24,7 +24,7 @@ type remoteAttempt struct {
 func (a *remoteAttempt) initRemote(to destination, kind retry.Kind, x *exchange, at place.Place, body answer.Payload) {
 	a.init(to, kind, x, at, body)
 	a.region = at.Region.Region()
-	a.seat.Pod = core.PodID(at.String())
+	a.backendID.Pod = core.PodID(at.String())
 	if x.stream != nil && x.stream.calls != nil {
 		x.stream.calls.Hold(answer.Unbounded()) // the other region enforces its own limit
 		x.stream.prompts.placed.Store(nil)
@@ -100,7 +100,7 @@ func (*remoteAttempt) editResponse(*http.Response) {}
 func (a *remoteAttempt) release(outcome core.Outcome) {
 	x := a.x
 	a.hangUp()
-	x.proxy.inFlight.dropIfEmpty(a.seat)
+	x.proxy.inFlight.dropIfEmpty(a.backendID)
 	x.removeFromFairShare()
 	a.place.Done(x.proxy.opts.Now(), outcome)
 	x.proxy.local.Queue.Free(x.req.Model)
@@ -122,9 +122,9 @@ func (a *remoteAttempt) engineName() (name string, known bool) {
 	return made.Engine, true
 }
 
-func (*remoteAttempt) findFate() retry.Fate              { return retry.Alive }
-func (*remoteAttempt) observe(core.Sight, time.Duration) {}
-func (*remoteAttempt) podIsDead() bool                   { return false }
-func (*remoteAttempt) podIsPaused() bool                 { return false }
-func (*remoteAttempt) mayBeRejected() bool               { return false }
-func (*remoteAttempt) leftUnfinished() bool              { return false }
+func (*remoteAttempt) findFate() retry.Fate                        { return retry.Alive }
+func (*remoteAttempt) observe(core.ObservationKind, time.Duration) {}
+func (*remoteAttempt) podIsDead() bool                             { return false }
+func (*remoteAttempt) podIsPaused() bool                           { return false }
+func (*remoteAttempt) mayBeRejected() bool                         { return false }
+func (*remoteAttempt) leftUnfinished() bool                        { return false }

@@ -42,7 +42,7 @@ func (p *Proxy) ReportUnmet(req core.Query) {
 		r, _ := http.NewRequestWithContext(ctx, http.MethodPost, "/tokenize", bytes.NewReader(body)) // likewise
 		r.Header.Set("Content-Type", "application/json")
 		p.Forward(noClient{}, r, core.Query{Request: core.Request{
-			Model: req.Model, Frontend: core.OpenAI, Aside: true, Key: req.Key, Team: req.Team, Only: req.Only, Residency: req.Residency,
+			Model: req.Model, Frontend: core.OpenAI, NoSlot: true, Key: req.Key, Team: req.Team, AllowedRegions: req.AllowedRegions, Residency: req.Residency,
 		}})
 		<-ctx.Done()
 	}()

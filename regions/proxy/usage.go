@@ -61,7 +61,7 @@ func (s *stream) shareUsage() {
 
 // rejecter is a pod or provider that has rejected a field that the proxy added.
 type rejecter struct {
-	core.Seat
+	core.BackendID
 	salt, path string // set if the field was that cache salt, and empty for stream_options
 }
 
@@ -89,7 +89,7 @@ func (a *attempt) acceptsUsageOption() bool {
 
 // usageSource returns the key under which the attempt's pod or provider is remembered to reject stream_options.
 func (a *attempt) usageSource() rejecter {
-	return rejecter{Seat: core.Seat{Pod: a.x.holder(a.place), Model: a.x.req.Model}}
+	return rejecter{BackendID: core.BackendID{Pod: a.x.holder(a.place), Model: a.x.req.Model}}
 }
 
 // askEngine fills in how the named engine is asked for token counts.
@@ -152,7 +152,7 @@ func (a *attempt) meterBody(p []byte) {
 	switch {
 	case x.duplex() && x.stream == nil && len(p) > 0 && x.route.Profile.Name != "" && x.account.Progress != nil:
 		x.account.Progress(meter.Progress{Untracked: true}) // the profile cannot track a gRPC stream's requests
-	case a.streamed || a.status != http.StatusOK || x.req.Aside:
+	case a.streamed || a.status != http.StatusOK || x.req.NoSlot:
 	case x.req.Frontend == core.GRPC:
 		if x.readsText() && a.read <= maxMeteredCall {
 			a.metering.message = append(a.metering.message, p...)
@@ -168,7 +168,7 @@ func (a *attempt) meterBody(p []byte) {
 // readsText reports whether the request has a text prompt, so that missing counts can be estimated.
 func (x *exchange) readsText() bool {
 	switch {
-	case x.req.Aside:
+	case x.req.NoSlot:
 		return false
 	case x.req.Frontend == core.OpenAI:
 		return !hasType(x.in.Header, "multipart/form-data") // the size of a file says little about its tokens
@@ -180,7 +180,7 @@ func (x *exchange) readsText() bool {
 
 // isOpaque reports whether the response is of an unknown format, as on an extra path, or need not be JSON, as for audio.
 func (x *exchange) isOpaque() bool {
-	if x.req.Frontend != core.OpenAI || x.req.Aside {
+	if x.req.Frontend != core.OpenAI || x.req.NoSlot {
 		return false
 	}
 	return !x.req.Replayable || strings.HasPrefix(x.in.URL.Path, "/v1/audio/")
@@ -304,7 +304,7 @@ func (x *exchange) fillRecord() {
 	reachedPod := hasStarted || x.produced
 	usedPod := rec.Outcome == usage.Served || rec.Outcome == usage.Interrupted || rejected || gaveUp && reachedPod
 	switch wait := &x.account.PodWait; {
-	case x.req.Aside, !usedPod:
+	case x.req.NoSlot, !usedPod:
 	case gaveUp && wait.Only && x.reportedTokens().Total() == 0:
 		if wait.Presumed {
 			wait.Unbilled = x.tokens().Total()

@@ -43,8 +43,8 @@ func newRecordingRig(t *testing.T, name string, tune func(*options), pods ...str
 	o.Record = func(r *usage.Record) { g.records <- *r }
 	o.HashPrompts = true
 	o.Generates = func(core.ModelName) bool { return true }
-	o.Guest = func(*http.Request, time.Time) (core.Guest, error) {
-		return core.Guest{From: "here", Model: llama}, nil
+	o.VerifySpill = func(*http.Request, time.Time) (core.SpilledIn, error) {
+		return core.SpilledIn{From: "here", Model: llama}, nil
 	}
 	l := listen(t)
 	g.gateway = gateway.New(o)

@@ -35,7 +35,7 @@ const (
 // isForTextModel reports whether the request is an inference on a KServe port, for a model with a profile.
 func (x *exchange) isForTextModel() bool {
 	name := x.route.Profile.Name
-	return name != "" && name != resume.OpenAI().Name && x.req.Frontend != core.OpenAI && !x.req.Aside
+	return name != "" && name != resume.OpenAI().Name && x.req.Frontend != core.OpenAI && !x.req.NoSlot
 }
 
 // infersText reports whether it is such a request to the infer path.

@@ -24,7 +24,7 @@ type agent struct {
 	id         core.AgentID
 	local      *placement.Region
 	pool       *pool.Pool     // local.Pool
-	queues     *admit.Lines   // local.Queue, which a simulation must not block in
+	queues     *admit.Queues  // local.Queue, which a simulation must not block in
 	spill      *spill.Spiller // local.Spill
 	budgetedAt time.Duration  // when the spillover budgets were last refreshed
 	directedAt time.Duration  // when a director last did so
@@ -69,7 +69,7 @@ func newAgent(r *region, i int) *agent {
 		Agent: a.id, Names: r.w.modelNames,
 		Snapshot: func() core.Snapshot { return a.view }, Trips: func() []core.Trip { return a.w.trips },
 	}})
-	a.pool, a.queues, a.spill = a.local.Pool, a.local.Queue.Lines(), a.local.Spill
+	a.pool, a.queues, a.spill = a.local.Pool, a.local.Queue.Queues(), a.local.Spill
 	switch {
 	case !r.w.native():
 		a.local.Places.Pool = rivalPool{a.pool}

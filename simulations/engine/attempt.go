@@ -20,9 +20,9 @@ func (s *exchange) start(lease *pool.Lease) {
 	s.hold = 0
 	a.loadChanged()
 	if s.req.From != "" {
-		a.local.Places.Guests.Count(s.began, &s.req.Request, 1)
+		a.local.Places.SpilledIn.Count(s.began, &s.req.Request, 1)
 	}
-	if !s.policy.Wary() {
+	if !s.policy.IsCrashSuspect() {
 		s.write()
 		return
 	}
@@ -136,7 +136,7 @@ func (s *exchange) release(how core.End) {
 		s.agent.region.wakeQueues(s.req.Model)
 	}
 	if s.req.From != "" {
-		s.agent.local.Places.Guests.Count(s.now(), &s.req.Request, -1)
+		s.agent.local.Places.SpilledIn.Count(s.now(), &s.req.Request, -1)
 	}
 }
 
@@ -146,13 +146,13 @@ func (s *exchange) onConnRefused() {
 		return
 	}
 	p, r := s.pod, s.result(retry.Unsent, retry.Lost)
-	sight := core.SawRefused
+	observed := core.SawRefused
 	if p != nil && p.state == terminating {
-		r.Cause, sight = retry.NotBegun, core.SawClosed
+		r.Cause, observed = retry.NotBegun, core.SawClosed
 	}
 	s.release(core.EndPodLost)
 	if p != nil {
-		s.agent.observe(p, sight)
+		s.agent.observe(p, observed)
 	}
 	s.decide(r, retry.Dead)
 }
@@ -206,7 +206,7 @@ func (s *exchange) arrive(to *region) {
 		req.From, req.Tried = from.spec.Name, nil
 		rest := s.work
 		rest.prompt, rest.answer = rest.prompt+s.delivered, max(1, rest.answer-s.delivered)
-		rest.killed = s.policy.Wary()
+		rest.killed = s.policy.IsCrashSuspect()
 		h := &spillCaller{origin: s, at: to, lease: s.spillLease}
 		s.after(w.net.SteadyPeer(from.index, to.index)/2, func() { h.lease.Uploaded(s.now()) })
 		h.remote = to.nextAgent().enter(req, rest, h, s.askForTurn())

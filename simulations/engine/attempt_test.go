@@ -197,7 +197,7 @@ func playOnEngine(t *testing.T, s failureSequence) (int, clientResult) {
 
 	c := &scriptedCaller{sequence: s, region: w.regions[0]}
 	c.exchange = c.region.nextAgent().enter(
-		core.Query{Request: core.Request{Model: "llama", Replayable: true, Streams: true}}, work{prompt: 100, answer: 100, streams: true}, c, guestTurn{})
+		core.Query{Request: core.Request{Model: "llama", Replayable: true, Streams: true}}, work{prompt: 100, answer: 100, streams: true}, c, queueGrant{})
 	w.clock.Run(time.Minute)
 	if left := w.Left(); len(left) > 0 {
 		t.Errorf("leaked: %v", left)

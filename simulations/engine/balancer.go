@@ -67,8 +67,8 @@ func (s *exchange) useBalancer() {
 	if a.w.balancer == nil {
 		return
 	}
-	s.req.Aside = true // it takes no slot of the pool, and follows no rule that looks for a better region
-	s.search.Places = &place.Places{Pool: balanced{rivalPool{a.pool}, s}, Guests: a.local.Places.Guests}
+	s.req.NoSlot = true // it takes no slot of the pool, and follows no rule that looks for a better region
+	s.search.Places = &place.Places{Pool: balanced{rivalPool{a.pool}, s}, SpilledIn: a.local.Places.SpilledIn}
 	if o, ok := a.w.balancer.(Offloader); ok {
 		s.search.Places.Spill = offloaded{s: s, policy: o}
 	}

@@ -286,7 +286,7 @@ func (q *request) arrive() {
 			Residency: core.Residency(q.load.spec.Geography), Class: class,
 		},
 		Affinity: q.work.affinity(),
-	}, q.remaining(), q, guestTurn{})
+	}, q.remaining(), q, queueGrant{})
 	if !s.over {
 		q.exchange = s
 	}

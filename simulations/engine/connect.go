@@ -201,7 +201,7 @@ func (q *request) leaveRegion(stage retry.Stage, cause retry.Cause) {
 	r, from := q.relay, q.w.regions[q.region]
 	q.generation++
 	result := retry.Result{Dest: place.Place{Region: routeEntry(from.spec.Name)}, At: retry.Region, Stage: stage, Cause: cause}
-	f := retry.Facts{Rerun: rerunOf(&r.policy), Fate: retry.Alive, Whole: true, LastRegion: len(r.req.Not)+1 >= len(r.route)}
+	f := retry.Facts{Rerun: rerunOf(&r.policy), Fate: retry.Alive, Whole: true, LastRegion: len(r.req.ExcludedRegions)+1 >= len(r.route)}
 	if r.down[from.spec.Name] = from.unreachable(); from.unreachable() {
 		f.Fate = retry.Dead
 	}

@@ -24,27 +24,27 @@ type directorNode struct {
 	name     string
 	location core.Location
 
-	down       bool
-	isolated   bool          // cut off from gossip
-	replyDelay time.Duration // delay of DNS replies while the director is cut off
-	delay      time.Duration // extra delay on outgoing messages
-	skew       time.Duration // clock offset
-	reports    map[core.AgentID]core.Report
-	changed    bool
-	snapshot   core.Snapshot
-	findings   controller.Findings
-	probed     []probeHistory // by region
-	controller *controller.Mind
-	table      *director.Table
-	latency    director.Latency    // latencies used to compute the current plan
-	diverted   director.Diversion  // load that the current plan diverts; nil without autoscalers
-	headroom   director.Headroom   // unused without autoscalers
-	answers    map[rankedKey][]int // answer cache for the current plan
-	overrides  []override.Override
-	generation int // number of times the director has started
-	census     *clientstats.Census
-	surveyed   *clientstats.Result // latest client statistics
-	geo        *geoMap
+	down        bool
+	isolated    bool          // cut off from gossip
+	replyDelay  time.Duration // delay of DNS replies while the director is cut off
+	delay       time.Duration // extra delay on outgoing messages
+	skew        time.Duration // clock offset
+	reports     map[core.AgentID]core.Report
+	changed     bool
+	snapshot    core.Snapshot
+	findings    controller.Findings
+	probed      []probeHistory // by region
+	controller  *controller.Controller
+	table       *director.Table
+	latency     director.Latency    // latencies used to compute the current plan
+	diverted    director.Diversion  // load that the current plan diverts; nil without autoscalers
+	headroom    director.Headroom   // unused without autoscalers
+	answers     map[rankedKey][]int // answer cache for the current plan
+	overrides   []override.Override
+	generation  int // number of times the director has started
+	clientStats *clientstats.Collector
+	surveyed    *clientstats.Result // latest client statistics
+	geo         *geoMap
 }
 
 // now returns the time on the director's possibly skewed clock.
@@ -75,7 +75,7 @@ func (d *directorNode) start(reports map[core.AgentID]core.Report, control direc
 	d.replyDelay, d.headroom = 0, director.Headroom{}
 	d.reports, d.findings, d.table = map[core.AgentID]core.Report{}, controller.Findings{}, nil
 	d.probed = make([]probeHistory, len(d.w.regions))
-	d.snapshot, d.census = core.Snapshot{}, clientstats.New()
+	d.snapshot, d.clientStats = core.Snapshot{}, clientstats.New()
 	d.surveyed, d.geo = &clientstats.Result{}, &geoMap{population: &d.w.population}
 	maps.Copy(d.reports, reports)
 	d.changed = len(reports) > 0
@@ -203,22 +203,22 @@ func (d *directorNode) collectClientStats() {
 				continue
 			}
 			for more := true; more; {
-				p := a.clients.Since(d.w.clock.Time(), d.census.Cursor(string(a.id)))
+				p := a.clients.Since(d.w.clock.Time(), d.clientStats.Cursor(string(a.id)))
 				for i := range p.Blocks {
 					p.Blocks[i].RTT = r.reportedRTT(p.Blocks[i].RTT)
 				}
-				d.census.Take(now, string(a.id), r.spec.Name, p)
+				d.clientStats.Take(now, string(a.id), r.spec.Name, p)
 				more = p.More
 			}
 		}
 		if r.rttFactor != 1 && !r.down {
 			name := string(r.spec.Name) + "/made-up"
 			live = append(live, name)
-			d.census.Take(now, name, r.spec.Name, r.fakeClients())
+			d.clientStats.Take(now, name, r.spec.Name, r.fakeClients())
 		}
 	}
 	if d.table != nil {
-		d.surveyed = new(d.census.Survey(now, live, d.geo, controller.LatencyModel(d.table, d.latency, d.controller.Control().Common)))
+		d.surveyed = new(d.clientStats.Survey(now, live, d.geo, controller.LatencyModel(d.table, d.latency, d.controller.Control().Common)))
 	}
 }
 

@@ -157,8 +157,8 @@ func (s *exchange) startCopy(why evict.Reason) {
 	c.req.Prefix, c.req.LastResort = nil, nil
 	c.search = s.search.Fork(&c.req)
 	c.policy = s.policy.Fork(&c.search)
-	c.policy.Shun(s.now(), s.result(retry.Sent, retry.Stalled), why != evict.ProbesFail)
-	hasSlot := !c.search.Spare(s.now(), s.agent.queues.Waiting()[s.req.Model] > 0).None()
+	c.policy.Ban(s.now(), s.result(retry.Sent, retry.Stalled), why != evict.ProbesFail)
+	hasSlot := !c.search.ClaimSpare(s.now(), s.agent.queues.Waiting()[s.req.Model] > 0).None()
 	if !hasSlot && !c.mayGetSlot(s) {
 		if s.req.From != "" && !s.demandsCopy {
 			s.demandsCopy = true
@@ -184,7 +184,7 @@ func (s *exchange) mayGetSlot(origin *exchange) bool {
 // queueCopy has the request's copy wait in the place of the request's arrival.
 func (s *exchange) queueCopy(why evict.Reason) {
 	a, c := s.agent, s.copy
-	try := func(now time.Time, line admit.Line) admit.Verdict {
+	try := func(now time.Time, line admit.QueueState) admit.TryResult {
 		switch {
 		case s.copy != c:
 		case s.lease != nil && !evict.KeepsWaiting(s.lease.Condition(now), why, a.local.Copies.Credit(now, s.req.Model)):

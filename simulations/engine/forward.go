@@ -12,8 +12,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
 
-// guestTurn is the state of a request that waits in this region's queue because its own region cannot serve it.
-type guestTurn struct {
+// queueGrant is the state of a request that waits in this region's queue because its own region cannot serve it.
+type queueGrant struct {
 	granted bool
 	over    bool          // the queue has refused it
 	age     time.Duration // when it was forwarded
@@ -56,11 +56,11 @@ func (w *World) modelNames() *names.Table {
 }
 
 // askForTurn returns the turn that the current attempt gets in the other region. Overflow gets none.
-func (s *exchange) askForTurn() guestTurn {
+func (s *exchange) askForTurn() queueGrant {
 	if lease, ok := s.spillLease.(*place.QueueLease); !ok || !lease.MayWait {
-		return guestTurn{}
+		return queueGrant{}
 	}
-	turn := guestTurn{granted: true, age: s.began.Sub(s.begun)}
+	turn := queueGrant{granted: true, age: s.began.Sub(s.begun)}
 	if s.search.BusyWait == 0 || s.search.Expired(s.began) {
 		limit := s.agent.local.QueueLimits().WaitLimit(s.req.Request)
 		turn.maxWait = cmp.Or(s.search.Queued(s.began, limit).MaxWait, limit)
@@ -71,7 +71,7 @@ func (s *exchange) askForTurn() guestTurn {
 // busyWait returns how long the request may wait here while its pods are working, or zero if it has a timeout.
 func (s *exchange) busyWait() time.Duration {
 	limit := s.agent.local.QueueLimits().BusyWaitLimit(s.req.Request)
-	if hasRun := s.req.Same != (core.Fingerprint{}); hasRun {
+	if hasRun := s.req.Fingerprint != (core.Fingerprint{}); hasRun {
 		return limit
 	}
 	return max(0, limit-s.turn.age)

@@ -60,7 +60,7 @@ type exchange struct {
 	policy  retry.Policy
 	resumes resume.Resumes
 	resort  resort
-	turn    guestTurn
+	turn    queueGrant
 	ticket  *admit.Ticket
 	over    bool
 	slot    int // index in agent.exchanges
@@ -146,7 +146,7 @@ func (l *watchedLease) Done(now time.Time, out core.Outcome) {
 }
 
 // enter starts a request at the agent. req.From is set for a spilled request.
-func (a *agent) enter(req core.Query, k work, g caller, turn guestTurn) *exchange {
+func (a *agent) enter(req core.Query, k work, g caller, turn queueGrant) *exchange {
 	req.PromptBytes, req.Prefix = k.prompt*bytesPerToken, nil
 	req.BodyBytes = req.PromptBytes
 	req.Blocks = k.blocks()
@@ -241,7 +241,7 @@ func (s *exchange) close() {
 	s.conclude()
 	s.dropCopy()
 	s.leaveProvider()
-	s.policy.Acquit()
+	s.policy.ClearSuspicion()
 	last := len(a.exchanges) - 1
 	a.exchanges[s.slot], a.exchanges[last].slot = a.exchanges[last], s.slot
 	a.exchanges[last], a.exchanges = nil, a.exchanges[:last]

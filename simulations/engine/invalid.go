@@ -46,6 +46,6 @@ func (w *World) sendUnservable(f *simulations.Fault, k work) {
 	}
 	if !r.unreachable() {
 		req := core.Query{Request: core.Request{Model: model, Client: invalidClientAddr, Replayable: true, Streams: k.streams}}
-		r.nextAgent().enter(req, k, invalidClient{}, guestTurn{})
+		r.nextAgent().enter(req, k, invalidClient{}, queueGrant{})
 	}
 }

@@ -112,9 +112,9 @@ func (w *World) Left() []string {
 			for _, n := range a.queues.Waiting() {
 				waiting += n
 			}
-			if waiting+len(a.exchanges)+len(a.pool.Loads())+len(a.spill.Out())+len(a.local.Places.Guests.Counts()) > 0 {
+			if waiting+len(a.exchanges)+len(a.pool.Loads())+len(a.spill.Out())+len(a.local.Places.SpilledIn.Counts()) > 0 {
 				out = append(out, fmt.Sprintf("agent %s: %d queued, %d active, pod loads %v, spilled out %v, spilled in %v",
-					a.id, waiting, len(a.exchanges), a.pool.Loads(), a.spill.Out(), a.local.Places.Guests.Counts()))
+					a.id, waiting, len(a.exchanges), a.pool.Loads(), a.spill.Out(), a.local.Places.SpilledIn.Counts()))
 			}
 		}
 	}

@@ -158,7 +158,7 @@ func (p *pod) remove() {
 }
 
 // probeResult returns the result and latency of a health probe.
-func (p *pod) probeResult(timeout time.Duration) (core.Sight, time.Duration) {
+func (p *pod) probeResult(timeout time.Duration) (core.ObservationKind, time.Duration) {
 	const near = time.Millisecond // within a cluster
 	switch p.state {
 	case up:

@@ -46,13 +46,13 @@ func (x *prober) schedule(after time.Duration) {
 func (x *prober) probe() {
 	c := &x.agent.w.clock
 	x.probed, x.busy = c.Time(), true
-	sight, took := x.pod.probeResult(probe.ReachTimeout)
+	observed, took := x.pod.probeResult(probe.ReachTimeout)
 	c.After(took, func() {
 		x.busy = false
 		if x.ended || x.agent.ended {
 			return
 		}
-		x.step(core.Observation{Pod: x.pod.id, Model: x.pod.model.Name, Sight: sight, Took: took})
+		x.step(core.Observation{Pod: x.pod.id, Model: x.pod.model.Name, Kind: observed, Took: took})
 		if !x.settled() {
 			x.scheduleNext()
 		}
@@ -86,13 +86,13 @@ func (x *prober) step(obs core.Observation) {
 }
 
 // observe records a passive health observation made by a request.
-func (a *agent) observe(p *pod, sight core.Sight) {
+func (a *agent) observe(p *pod, observed core.ObservationKind) {
 	x := a.probers[p]
 	if x == nil {
 		return
 	}
-	x.step(core.Observation{Pod: p.id, Model: p.model.Name, Sight: sight})
-	if sight != core.SawServed && !x.busy {
+	x.step(core.Observation{Pod: p.id, Model: p.model.Name, Kind: observed})
+	if observed != core.SawServed && !x.busy {
 		x.scheduleNext()
 	}
 }

@@ -32,7 +32,7 @@ func (s *exchange) acquire() {
 
 func (s *exchange) awaitSlot() {
 	entry := s.entry(core.ForSlot)
-	if s.search.SkipsQueue() && s.search.Try(s.now(), admit.Line{}) == admit.Done {
+	if s.search.SkipsQueue() && s.search.Try(s.now(), admit.QueueState{}) == admit.Done {
 		s.dispatch(nil)
 		return
 	}

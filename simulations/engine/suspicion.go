@@ -83,9 +83,9 @@ const canaryPrompt = 2
 // sendCanary has a pod generate one token, and reports the result to the pool.
 func (a *agent) sendCanary(c pool.Canary) {
 	over := false
-	report := func(sight core.Sight) {
+	report := func(observed core.ObservationKind) {
 		if !over && !a.ended {
-			a.pool.CanaryDone(a.w.clock.Time(), c, sight)
+			a.pool.CanaryDone(a.w.clock.Time(), c, observed)
 		}
 		over = true
 	}

@@ -119,7 +119,7 @@ func (p *plans) checkOverload(x engine.Planning) {
 // isHelped reports whether the plan lets a region's gateways send a model's requests to another region to make them faster.
 func isHelped(x engine.Planning, region int, m core.ModelName) bool {
 	return slices.ContainsFunc(director.SpillRows(x.Table, x.Inputs.Latency, x.Table.Regions[region].ID), func(row core.SpillRow) bool {
-		return row.Model == m && slices.ContainsFunc(row.Targets, func(target core.SpillTarget) bool { return target.Helps })
+		return row.Model == m && slices.ContainsFunc(row.Targets, func(target core.SpillTarget) bool { return target.IsHelper })
 	})
 }
 

@@ -23,7 +23,7 @@ type deployment struct {
 	opts      Options
 	drill     *simulations.Drill
 	network   network
-	crowd     *loadgen.Crowd
+	crowd     *loadgen.Generator
 	stack     routingStack
 	regions   []*site
 	directors []*process.Process
@@ -62,7 +62,7 @@ type site struct {
 }
 
 // newDeployment creates a deployment without starting any process.
-func newDeployment(o Options, d *simulations.Drill, g network, c *loadgen.Crowd) *deployment {
+func newDeployment(o Options, d *simulations.Drill, g network, c *loadgen.Generator) *deployment {
 	w := &deployment{opts: o, drill: d, network: g, crowd: c, cluster: cluster.New(o.Bin, o.Dir)}
 	w.stack = rhumbStack{w}
 	if o.Rival != nil {

@@ -55,7 +55,7 @@ type sample struct {
 // clientGroup holds the clients that use one routing method, and their results.
 type clientGroup struct {
 	routingMethod
-	crowd *loadgen.Crowd
+	crowd *loadgen.Generator
 
 	mu      sync.Mutex
 	samples []sample

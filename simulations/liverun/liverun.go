@@ -41,7 +41,7 @@ type Options struct {
 	// scale that the machine can sustain.
 	Scale float64
 	// Rival, if not nil, is the third-party software to run instead of Rhumb.
-	Rival *thirdparty.Rival
+	Rival *thirdparty.Product
 	// noHoldDown disables flap damping, so that a region that fails repeatedly gets its traffic
 	// back immediately.
 	noHoldDown bool
@@ -163,7 +163,7 @@ func withDeployment(ctx context.Context, o Options, d *simulations.Drill, record
 }
 
 // newCrowd creates the load generator, which reports each request to record.
-func newCrowd(resolvers *caches, record func(simulations.Request)) (*loadgen.Crowd, error) {
+func newCrowd(resolvers *caches, record func(simulations.Request)) (*loadgen.Generator, error) {
 	d, g := resolvers.drill, resolvers.network
 	o := loadgen.Options{
 		Drill: d, Zone: zone, Record: record,

@@ -25,7 +25,7 @@ import (
 // region.
 type thirdPartyStack struct {
 	rhumbStack
-	rival *thirdparty.Rival
+	rival *thirdparty.Product
 
 	mu      sync.Mutex // guards the drain flags and the files rendered from them
 	regions []*thirdparty.Region

@@ -25,13 +25,13 @@ import (
 
 // fake returns a third-party stack implemented by this test binary: a name server that
 // rereads its network-to-region map on each query, and a proxy to a region's first pod.
-func fake() *thirdparty.Rival {
+func fake() *thirdparty.Product {
 	server := func(kind, text string) *thirdparty.Server {
 		return &thirdparty.Server{
 			Name: kind, Files: fstest.MapFS{"file": {Data: []byte(text)}}, Start: thirdparty.Command{os.Args[0], kind, "DIR/file"},
 		}
 	}
-	return &thirdparty.Rival{
+	return &thirdparty.Product{
 		Names: server("fake-names", "{{.Listen}}{{range $g := .Groups}}{{range .Nets}}\n{{.}} {{(index $g.Open 0).Gateway.Addr}}{{end}}{{end}}"),
 		Proxy: server("fake-proxy", "{{.Listen}}\nhttp://{{index .Pods 0}}"),
 	}
@@ -123,7 +123,7 @@ func TestCheckThirdParty(t *testing.T) {
 	absent := fake()
 	absent.Names.Start = thirdparty.Command{"no-such-program"}
 	for name, x := range map[string]struct {
-		rival       *thirdparty.Rival
+		rival       *thirdparty.Product
 		drill, want string
 	}{
 		"well":    {fake(), small, ""},

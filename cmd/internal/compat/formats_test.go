@@ -25,7 +25,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/core"
-	"github.com/rhumb-lb/rhumb/regions/agent/forwardtoken"
+	"github.com/rhumb-lb/rhumb/regions/agent/spilltoken"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
@@ -106,7 +106,7 @@ func readMessages(t *testing.T, f *facts) {
 	f.add("spill", must(wire.DecodeSpillRow(readFile("spill.pb"))))
 	f.add("view", must(wire.DecodeView(readFile("view.pb"))))
 	f.add("want", must(wire.DecodeWant(readFile("want.pb"))))
-	f.add("spillover", must(forwardtoken.NewChecker("us", loadRoots()).Check(string(readFile("spillover.token")), written)))
+	f.add("spillover", must(spilltoken.NewChecker("us", loadRoots()).Check(string(readFile("spillover.token")), written)))
 
 	region, loads, _, err := wire.DecodePods(readFile("pods.pb"))
 	check(err)

@@ -62,7 +62,7 @@ func canceled(t *testing.T) context.Context {
 
 var dailyLimit = quota.Limits{TokensPerDay: 1000}
 
-func openLimits() *quotafile.Keeper {
+func openLimits() *quotafile.Store {
 	return quotafile.New(quotafile.Options{
 		Name:     "eu/a",
 		Path:     "limits",

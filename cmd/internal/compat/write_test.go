@@ -24,7 +24,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/override"
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
-	"github.com/rhumb-lb/rhumb/regions/agent/forwardtoken"
+	"github.com/rhumb-lb/rhumb/regions/agent/spilltoken"
 )
 
 // TestWriteFixtures writes a file in every stored format, as the files of the latest release.
@@ -227,7 +227,7 @@ func writeMessages() {
 	} {
 		writeFile(name+".pb", data)
 	}
-	writeFile("spillover.token", []byte(forwardtoken.Issue(eu, "us", *sample[core.Query](), written)))
+	writeFile("spillover.token", []byte(spilltoken.Issue(eu, "us", *sample[core.Query](), written)))
 }
 
 func writeState(t *testing.T) {

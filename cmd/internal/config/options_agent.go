@@ -159,7 +159,7 @@ func (l Limits) apply(o *agent.Options) {
 	o.Admit.ShareByKey = l.ShareBy == "key"
 	o.Admit.LongestWait = max(o.Admit.LongestWait, l.QueueWait)
 	o.Limits.Total, o.Limits.ClientStall, o.Limits.Idle = l.TotalTimeout, l.WriteTimeout, l.StreamIdleTimeout
-	o.Limits.Rest, o.Limits.KeepAlive, o.Limits.PodGrace = l.ResumeWait, l.StreamKeepAlive, l.PodGrace
+	o.Limits.ResumeWait, o.Limits.KeepAlive, o.Limits.PodGrace = l.ResumeWait, l.StreamKeepAlive, l.PodGrace
 	o.Head = gateway.HeadLimits{Size: int(l.Header), Time: l.HeaderTimeout, Idle: l.IdleTimeout, Streams: l.HTTP2Streams, Window: int(l.HTTP2Window)}
 	o.LowShare = core.Permille(math.Round(l.LowShare * float64(core.Whole)))
 	o.Grace = l.DrainTimeout

@@ -104,8 +104,8 @@ func (t *trip) Lease(ctx context.Context, req core.Query, wait bool) (place.Spil
 		t.terms.residency = current.residency
 	}
 	// Only may name the region that holds the request's state.
-	if len(req.Only) == 0 || !t.terms.allows(req.Only[0]) {
-		req.Only = t.terms.only
+	if len(req.AllowedRegions) == 0 || !t.terms.allows(req.AllowedRegions[0]) {
+		req.AllowedRegions = t.terms.only
 	}
 	deadline := time.Now().Add(t.proxy.opts.RegionTimeout)
 	for t.routeErr == nil {
@@ -113,13 +113,13 @@ func (t *trip) Lease(ctx context.Context, req core.Query, wait bool) (place.Spil
 		if r, _, err := t.proxy.routeFor(ctx, t.model, 0); err == nil {
 			t.route = r
 		}
-		candidates := t.candidates(req.Only)
+		candidates := t.candidates(req.AllowedRegions)
 		id, mayReturn := place.ChooseRegion(candidates, t.isDown, &req)
 		if id != "" {
 			return t.proxy.known.get(id).lease(), nil
 		}
 		if !wait || t.hurried || !mayReturn {
-			return nil, t.explain(candidates, req.Only)
+			return nil, t.explain(candidates, req.AllowedRegions)
 		}
 		if time.Now().After(deadline) {
 			t.hurried = true

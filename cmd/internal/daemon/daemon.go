@@ -1,7 +1,7 @@
 // Package daemon runs an agent, a director or the gateway of rhumb serve: it loads and reloads the configuration, keeps
 // certificates valid, and holds the state directory.
 //
-// doors.go decides who is served, and usage.go where a daemon keeps its usage.
+// access.go decides who is served, and usage.go where a daemon keeps its usage.
 // heap.go limits the memory that open streams hold. serve_state.go takes the state directory from a draining process.
 // advertised.go lets a director follow its host name.
 package daemon

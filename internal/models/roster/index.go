@@ -61,8 +61,8 @@ type member struct {
 	departed time.Time // zero while a region lists the name
 }
 
-// seat is a model in a region.
-type seat struct {
+// modelInRegion is a model in a region.
+type modelInRegion struct {
 	region core.RegionID
 	model  core.ModelName
 }
@@ -72,7 +72,7 @@ type Index struct {
 	members      map[core.ModelName]member
 	names        []core.ModelName // that regions list, sorted
 	classes      []*class         // largest first
-	fingerprints map[seat]core.Fingerprint
+	fingerprints map[modelInRegion]core.Fingerprint
 	listings     map[core.RegionID][]*listing.Listing
 	leftOut      []core.ModelName
 	expires      time.Time // when the first departed name is to be forgotten; zero without any
@@ -80,7 +80,7 @@ type Index struct {
 
 // newIndex builds an index from each region's rosters. It remembers the names that only the previous index has.
 func newIndex(held map[core.RegionID][]*Roster, before *Index, now time.Time) *Index {
-	x := &Index{members: map[core.ModelName]member{}, fingerprints: map[seat]core.Fingerprint{}}
+	x := &Index{members: map[core.ModelName]member{}, fingerprints: map[modelInRegion]core.Fingerprint{}}
 	x.listings = map[core.RegionID][]*listing.Listing{}
 	none := &class{}
 	for _, region := range slices.Sorted(maps.Keys(held)) {
@@ -124,7 +124,7 @@ func (x *Index) add(none *class, h Holder, followers []Follower) {
 		}
 		x.members[f.Name] = member{class: c.extended(h), host: cmp.Or(m.host, f.Host)}
 		if f.Fingerprint != (core.Fingerprint{}) {
-			x.fingerprints[seat{h.Region, f.Name}] = f.Fingerprint
+			x.fingerprints[modelInRegion{h.Region, f.Name}] = f.Fingerprint
 		}
 	}
 }
@@ -232,9 +232,9 @@ func (x *Index) derive(h Holder, entries []core.ModelStatus, name core.ModelName
 		return nil
 	}
 	m := &core.ModelStatus{
-		Name: name, Host: x.members[name].host, Follows: h.Leader, Fingerprint: x.fingerprints[seat{h.Region, name}],
+		Name: name, Host: x.members[name].host, Follows: h.Leader, Fingerprint: x.fingerprints[modelInRegion{h.Region, name}],
 		PoolID: leader.PoolID, Pods: leader.Pods, Slots: leader.Slots, SlotsSource: leader.SlotsSource, Failing: leader.Failing,
-		Portable: leader.Portable, Anchor: leader.Anchor, Conversing: leader.Conversing,
+		CanForward: leader.CanForward, StickyShare: leader.StickyShare, Conversing: leader.Conversing,
 	}
 	if h.Adapter {
 		m.Fingerprint, m.Wait, m.Residence = leader.Fingerprint, leader.Wait, leader.Residence

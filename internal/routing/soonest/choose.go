@@ -51,12 +51,12 @@ type Region struct {
 
 	// HasSlot means that the home region may use a free slot there. MayQueue means that the request may wait there instead.
 	HasSlot, MayQueue bool
-	// Holds means that the request's conversation has moved there, and that the request may wait for a slot to follow it.
-	Holds bool
-	// Helps is explained in the package comment, and Keeps in keep.go.
-	Helps, Keeps bool
-	// Relieves means that the request has no room in the home region's caches, and has room in this region's.
-	Relieves bool
+	// HasConversation means that the request's conversation has moved there, and that the request may wait for a slot to follow it.
+	HasConversation bool
+	// IsHelper is explained in the package comment, and Keeps in keep.go.
+	IsHelper, Keeps bool
+	// HasCacheRoom means that the request has no room in the home region's caches, and has room in this region's.
+	HasCacheRoom bool
 	// OtherWeights means that the region would answer with other weights than the home region. No gain in speed is worth that.
 	OtherWeights bool
 	// Barred rules the region out for this request.

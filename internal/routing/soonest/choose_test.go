@@ -19,7 +19,7 @@ func newScene() scene {
 	return scene{
 		req:    Request{PromptBytes: 80_000, BytesPerSecond: 64_000},
 		home:   Region{Pods: 4, Requests: 48, Service: 10 * time.Second},
-		target: Region{ID: "us", RTT: 70 * ms, Pods: 4, Requests: 8, Service: 7 * time.Second, HasSlot: true, MayQueue: true, Helps: true},
+		target: Region{ID: "us", RTT: 70 * ms, Pods: 4, Requests: 8, Service: 7 * time.Second, HasSlot: true, MayQueue: true, IsHelper: true},
 	}
 }
 
@@ -27,7 +27,7 @@ func TestOtherWeightsGetOnlyWhatTheCachesCannotHold(t *testing.T) {
 	overfill := func(s *scene) {
 		s.setConversation(nil)
 		s.setFills(1.1, 0.1)
-		s.target.Relieves = true
+		s.target.HasCacheRoom = true
 	}
 	for name, c := range map[string]struct {
 		change func(*scene)
@@ -83,7 +83,7 @@ func (s *scene) setPaces(home, target int) {
 func (s *scene) setMoved() {
 	s.setConversation(&s.target)
 	s.setRequests(24, 24)
-	s.target.Holds, s.target.Sent = true, 12
+	s.target.HasConversation, s.target.Sent = true, 12
 }
 
 func (s *scene) setFills(home, target float64) {
@@ -104,7 +104,7 @@ func TestAConversationDoesNotAlternateBetweenTargets(t *testing.T) {
 	s.setMoved()
 	s.target.RTT = 200 * ms
 	nearer := s.target
-	nearer.ID, nearer.RTT, nearer.Requests, nearer.Holds, nearer.Cached = "near", 20*ms, 4, false, 280_000
+	nearer.ID, nearer.RTT, nearer.Requests, nearer.HasConversation, nearer.Cached = "near", 20*ms, 4, false, 280_000
 	for _, targets := range [][]Region{{s.target, nearer}, {nearer, s.target}} {
 		if got := Choose(&s.req, &s.home, targets).Region; got == nil || got.ID != s.target.ID {
 			t.Errorf("the turn goes to %+v", got)
@@ -130,7 +130,7 @@ func TestChoose(t *testing.T) {
 		"as many requests for each pod":  {func(s *scene) { s.home.Pods = 24 }, stays},
 		"a light load of short prompts":  {func(s *scene) { s.setRequests(12, 0); s.req.PromptBytes = 2000 }, stays},
 		"a heavy load of short prompts":  {func(s *scene) { s.setRequests(400, 0); s.req.PromptBytes = 20_000 }, stays},
-		"a target that does not help":    {func(s *scene) { s.target.Helps = false }, stays},
+		"a target that does not help":    {func(s *scene) { s.target.IsHelper = false }, stays},
 		"a barred target":                {func(s *scene) { s.target.Barred = true }, stays},
 		"a target with slow pods":        {func(s *scene) { s.setPaces(1, 2) }, stays},
 		"a fast model":                   {func(s *scene) { s.home.Service, s.target.Service = 150*ms, 100*ms }, stays},
@@ -156,14 +156,14 @@ func TestChoose(t *testing.T) {
 			s.home.Cached = 20_000
 			s.target.Cached, s.target.Continues = 79_000, true
 		}, CachedThere},
-		"also if that region no longer helps":    {func(s *scene) { s.setConversation(&s.target); s.target.Helps = false }, CachedThere},
+		"also if that region no longer helps":    {func(s *scene) { s.setConversation(&s.target); s.target.IsHelper = false }, CachedThere},
 		"a new conversation goes to free caches": {func(s *scene) { s.setConversation(nil); s.setRequests(8, 8); s.setFills(0.8, 0.2) }, CacheRoom},
 		"not while the local ones are ample":     {func(s *scene) { s.setConversation(nil); s.setRequests(8, 8); s.setFills(0.45, 0.1) }, stays},
 		"nor for a difference within chance":     {func(s *scene) { s.setConversation(nil); s.setRequests(8, 8); s.setFills(0.8, 0.6) }, stays},
 		"overflowing caches need no helper": {func(s *scene) {
 			s.setConversation(&s.home)
 			s.setFills(0.97, 0.85)
-			s.target.Helps, s.target.Relieves = false, true
+			s.target.IsHelper, s.target.HasCacheRoom = false, true
 		}, CacheRoom},
 		"evictions move a conversation":   {func(s *scene) { s.setConversation(&s.home); s.home.Evicted = 100_000 }, CacheRoom},
 		"not to a region that is as busy": {func(s *scene) { s.setConversation(&s.home); s.home.Evicted = 100_000; s.setRequests(20, 16) }, stays},
@@ -173,20 +173,20 @@ func TestChoose(t *testing.T) {
 		"also if chance has filled that region": {func(s *scene) { s.setMoved(); s.setRequests(14, 30) }, CachedThere},
 		"also if home could read it at once":    {func(s *scene) { s.setMoved(); s.req.BytesPerSecond = 1e6 }, CachedThere},
 		"it returns from a crowd":               {func(s *scene) { s.setMoved(); s.setRequests(8, 80) }, stays},
-		"it returns from slow pods":             {func(s *scene) { s.setMoved(); s.setPaces(2, 3); s.target.Helps = false }, stays},
+		"it returns from slow pods":             {func(s *scene) { s.setMoved(); s.setPaces(2, 3); s.target.IsHelper = false }, stays},
 		"it returns from a slow link":           {func(s *scene) { s.setMoved(); s.target.Upload = 3 * time.Second }, stays},
 		"it does not return to full caches": {func(s *scene) {
 			s.setMoved()
 			s.setFills(1, 0.5)
-			s.target.Upload, s.target.Relieves = 3*time.Second, true
+			s.target.Upload, s.target.HasCacheRoom = 3*time.Second, true
 		}, CachedThere},
 		"a conversation leaves slow pods":              {func(s *scene) { s.setConversation(&s.home); s.setRequests(8, 8); s.setPaces(2, 1) }, FasterBatch},
 		"even for a fuller batch that is still faster": {func(s *scene) { s.setConversation(&s.home); s.setRequests(8, 48); s.setPaces(2, 1) }, FasterBatch},
 
-		"a wait beyond the round trip":       {func(s *scene) { s.target.Helps = false; s.home.Wait = 100 * ms }, ShorterWait},
-		"a wait that slow pods would undo":   {func(s *scene) { s.target.Helps = false; s.home.Wait = 5 * time.Second; s.setPaces(1, 2) }, stays},
-		"a wait below it":                    {func(s *scene) { s.target.Helps = false; s.home.Wait = 50 * ms }, stays},
-		"one turn of a short chat may visit": {func(s *scene) { s.target.Helps = false; s.home.Wait = 100 * ms; s.home.Continues = true }, ShorterWait},
+		"a wait beyond the round trip":       {func(s *scene) { s.target.IsHelper = false; s.home.Wait = 100 * ms }, ShorterWait},
+		"a wait that slow pods would undo":   {func(s *scene) { s.target.IsHelper = false; s.home.Wait = 5 * time.Second; s.setPaces(1, 2) }, stays},
+		"a wait below it":                    {func(s *scene) { s.target.IsHelper = false; s.home.Wait = 50 * ms }, stays},
+		"one turn of a short chat may visit": {func(s *scene) { s.target.IsHelper = false; s.home.Wait = 100 * ms; s.home.Continues = true }, ShorterWait},
 		"a much shorter queue":               {func(s *scene) { s.setQueues(2, 0.5) }, ShorterWait},
 		"a similar queue":                    {func(s *scene) { s.setQueues(1.1, 1) }, stays},
 		"a flood stays in its own queue":     {func(s *scene) { s.setQueues(7, 0) }, stays},
@@ -196,7 +196,7 @@ func TestChoose(t *testing.T) {
 		"nor if the wait here runs away":     {func(s *scene) { s.setQueues(15, 6) }, stays},
 		"a queue that may not be joined":     {func(s *scene) { s.setQueues(2, 0.5); s.target.MayQueue = false }, stays},
 		"a request that has already queued":  {func(s *scene) { s.setQueues(2, 0.5); s.req.MayQueue = false }, stays},
-		"a queue that does not help":         {func(s *scene) { s.setQueues(2, 0.5); s.target.Helps = false }, stays},
+		"a queue that does not help":         {func(s *scene) { s.setQueues(2, 0.5); s.target.IsHelper = false }, stays},
 	} {
 		s := newScene()
 		c.change(&s)

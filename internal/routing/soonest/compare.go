@@ -52,7 +52,7 @@ const (
 	// both are overloaded, which shows in two ways: the home region has under guestShare of the target's requests, and that much help
 	// keeps its wait within floodRatio of the target's. Otherwise it has a flood, which gets only the slots that others leave free.
 	sharedRounds = 3
-	guestShare   = 1.0 / 3
+	spilledShare = 1.0 / 3
 	floodRatio   = 2
 )
 
@@ -79,7 +79,7 @@ func newComparison(req *Request, home *Region, targets []Region) comparison {
 		target := &targets[i]
 		c.sent += target.Sent
 		hasLatest := c.turns > 1 && target.Continues && target.Cached > cmp.Or(c.resident, home).Cached && req.PromptBytes >= shortBytes
-		if target.Holds || hasLatest && !cmp.Or(c.resident, home).Holds {
+		if target.HasConversation || hasLatest && !cmp.Or(c.resident, home).HasConversation {
 			c.resident = target
 		}
 	}
@@ -93,14 +93,14 @@ func (c *comparison) accepts(target *Region) bool {
 	case target.Barred:
 		return false
 	case target.OtherWeights: // full slots need no rule here, because the queue overflows to any region
-		return target.Relieves && (target.Holds || target.HasSlot && c.req.IsHeld)
-	case target.Holds, target.HasSlot:
+		return target.HasCacheRoom && (target.HasConversation || target.HasSlot && c.req.IsHeld)
+	case target.HasConversation, target.HasSlot:
 		return true
-	case !target.Helps, !target.MayQueue, !c.req.MayQueue, home.Wait == 0:
+	case !target.IsHelper, !target.MayQueue, !c.req.MayQueue, home.Wait == 0:
 		return false
 	}
 	evenWait := (home.Wait.Seconds()*home.Pods + target.Wait.Seconds()*target.Pods) / (home.Pods + target.Pods)
-	areBothOverloaded := target.Sent < guestShare*target.Requests && home.Wait <= floodRatio*target.Wait
+	areBothOverloaded := target.Sent < spilledShare*target.Requests && home.Wait <= floodRatio*target.Wait
 	return areBothOverloaded || evenWait <= sharedRounds*home.Service.Seconds()
 }
 
@@ -125,7 +125,7 @@ func (c *comparison) gainsIn(target *Region) gains {
 	if c.copyCost > 0 {
 		return c.withKeepers(g, target)
 	}
-	if target.Relieves {
+	if target.HasCacheRoom {
 		g.reading = max(0, g.reading) // the home region's caches will not keep the prompt
 	}
 	g.room += c.evictionGain(target)
@@ -161,7 +161,7 @@ func (c *comparison) waitGain(target *Region) float64 {
 // batchGain returns how much sooner the target's pods generate the response, because they run fewer requests.
 func (c *comparison) batchGain(target *Region) float64 {
 	home := c.home
-	if !target.Helps || home.Pods == 0 || c.req.PromptBytes < shortBytes {
+	if !target.IsHelper || home.Pods == 0 || c.req.PromptBytes < shortBytes {
 		return 0
 	}
 	here := home.Requests / home.Pods
@@ -186,7 +186,7 @@ func (c *comparison) batchGain(target *Region) float64 {
 // whether it is still slow.
 func (c *comparison) paceGain(target *Region) float64 {
 	service := c.home.Service.Seconds()
-	if slowdown := target.Speed.Slowdown(c.home.Speed); slowdown > 1 || !target.Helps || c.home.Requests == 0 {
+	if slowdown := target.Speed.Slowdown(c.home.Speed); slowdown > 1 || !target.IsHelper || c.home.Requests == 0 {
 		return service * (1 - slowdown)
 	}
 	there := max(service/c.home.Speed.Slowdown(target.Speed), target.Service.Seconds())
@@ -205,7 +205,7 @@ func (c *comparison) excessDemand(target *Region) float64 {
 func (c *comparison) evictionGain(target *Region) float64 {
 	home := c.home
 	gain := (c.turns - 1) * (home.Evicted - target.Evicted) / c.req.BytesPerSecond
-	if !target.Helps || home.Pods == 0 {
+	if !target.IsHelper || home.Pods == 0 {
 		return gain
 	}
 	if isAsBusy := target.Requests/target.Pods >= home.Requests/home.Pods || c.excessDemand(target) == 0; isAsBusy {
@@ -223,12 +223,12 @@ func (c *comparison) roomGain(target *Region) float64 {
 	fillHere, fillThere := here.Used/here.Size, there.Used/there.Size
 	var readings float64
 	switch {
-	case target.Relieves:
+	case target.HasCacheRoom:
 		readings = overflowReadings - readingsPerTurn(fillThere)
 	case target == c.resident:
 		excess := beyondChance(share{there.Used / tokens, there.Size / tokens}, share{here.Used / tokens, here.Size / tokens}, requestSigmas)
 		readings = readingsPerTurn(fillHere) - readingsPerTurn(min(fillThere, fillHere+excess))
-	case target.Helps:
+	case target.IsHelper:
 		ownHere := share{(here.Used + here.Away) / tokens, here.Size / tokens}
 		allThere := share{there.Used / tokens, there.Size / tokens}
 		fillThere = max(fillThere, fillHere-beyondChance(ownHere, allThere, contextSigmas))

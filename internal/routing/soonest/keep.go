@@ -59,7 +59,7 @@ type Keepers struct {
 func (k *Keepers) Mark(text Text, home *Region, targets []Region, isNew bool) {
 	among := append(make([]*Region, 0, usualRegions), home)
 	for i := range targets {
-		if targets[i].Helps && !targets[i].OtherWeights {
+		if targets[i].IsHelper && !targets[i].OtherWeights {
 			among = append(among, &targets[i])
 		}
 	}

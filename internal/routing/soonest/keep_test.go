@@ -11,7 +11,7 @@ import (
 )
 
 func threeRegions() []Region {
-	return []Region{{ID: "eu", Pods: 4, Free: 1, Helps: true}, {ID: "us", Pods: 4, Free: 1, Helps: true}, {ID: "tokyo", Pods: 4, Free: 1, Helps: true}}
+	return []Region{{ID: "eu", Pods: 4, Free: 1, IsHelper: true}, {ID: "us", Pods: 4, Free: 1, IsHelper: true}, {ID: "tokyo", Pods: 4, Free: 1, IsHelper: true}}
 }
 
 // keepersOf returns the sorted keepers of a text, as the gateway of the first region sees them.

@@ -33,7 +33,7 @@ const (
 // Sample describes a request from one of the region's own clients.
 type Sample struct {
 	Network                   core.NetworkTag
-	IsPortable, ReliesOnCache bool
+	CanForward, ReliesOnCache bool
 }
 
 // ReliesOnCache reports whether a request continues a conversation whose history would take long to read again.
@@ -51,13 +51,13 @@ type Traffic struct {
 	faded             time.Time
 
 	isStuck, isFast bool
-	anchorSteps     float64
+	stickySteps     float64
 }
 
 // Count records a request.
 func (t *Traffic) Count(sample Sample) {
 	t.all++
-	if !sample.IsPortable {
+	if !sample.CanForward {
 		t.stuck++
 	}
 	if sample.ReliesOnCache {
@@ -79,14 +79,14 @@ func (t *Traffic) Describe(now time.Time, status *core.ModelStatus) {
 	stuckShare := t.stuck / (t.all + priorRequests)
 	t.isStuck = stuckShare > stuckAbove || t.isStuck && stuckShare >= stuckBelow
 	turnShare := t.turns / (t.all + priorRequests)
-	if steps := min(turnWeight*turnShare, 1-stuckShare) / anchorStep; math.Abs(steps-t.anchorSteps) > 0.75 {
-		t.anchorSteps = math.Round(steps)
+	if steps := min(turnWeight*turnShare, 1-stuckShare) / anchorStep; math.Abs(steps-t.stickySteps) > 0.75 {
+		t.stickySteps = math.Round(steps)
 	}
 	if service := status.Residence.Duration(); service > 0 {
 		t.isFast = service < fastBelow || t.isFast && service < slowFrom
 	}
-	status.Portable = !t.isStuck && !t.isFast
-	status.Anchor = core.Permille(math.Round(t.anchorSteps * anchorStep * float64(core.Whole)))
+	status.CanForward = !t.isStuck && !t.isFast
+	status.StickyShare = core.Permille(math.Round(t.stickySteps * anchorStep * float64(core.Whole)))
 	status.Conversing = t.networks.tags()
 }
 
@@ -95,7 +95,7 @@ func (t *Traffic) Describe(now time.Time, status *core.ModelStatus) {
 func ExemptSessions(models []core.ModelStatus, algorithmOf func(core.ModelName) string) {
 	for i := range models {
 		if slices.Contains([]string{"hash", "ip-hash", "uri-hash"}, algorithmOf(models[i].Name)) {
-			models[i].Portable = false
+			models[i].CanForward = false
 		}
 	}
 }

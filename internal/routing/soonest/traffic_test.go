@@ -11,10 +11,10 @@ func TestPortabilityFollowsTheRequestsWithoutFlapping(t *testing.T) {
 	var traffic Traffic
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	for _, phase := range []struct {
-		name            string
-		portable, stuck int // in each second
-		service         time.Duration
-		want            bool
+		name              string
+		canForward, stuck int // in each second
+		service           time.Duration
+		want              bool
 	}{
 		{"no requests", 0, 0, 0, true},
 		{"a sixth are stuck", 5, 1, 5 * time.Second, true},
@@ -31,18 +31,18 @@ func TestPortabilityFollowsTheRequestsWithoutFlapping(t *testing.T) {
 		status := core.ModelStatus{Residence: core.MicrosOf(phase.service)}
 		for range 300 {
 			now = now.Add(time.Second)
-			for i := range phase.portable + phase.stuck {
-				traffic.Count(Sample{IsPortable: i < phase.portable})
+			for i := range phase.canForward + phase.stuck {
+				traffic.Count(Sample{CanForward: i < phase.canForward})
 			}
 			traffic.Describe(now, &status)
 		}
-		if status.Portable != phase.want {
-			t.Errorf("%s: portable is %t", phase.name, status.Portable)
+		if status.CanForward != phase.want {
+			t.Errorf("%s: portable is %t", phase.name, status.CanForward)
 		}
 	}
 	var status core.ModelStatus
 	traffic.Count(Sample{})
-	if traffic.Describe(now, &status); !status.Portable {
+	if traffic.Describe(now, &status); !status.CanForward {
 		t.Error("one request has made the model stuck")
 	}
 }
@@ -65,10 +65,10 @@ func TestAnchorFollowsTheConversationsThatCanBeForwarded(t *testing.T) {
 	}{{1, 2000, 0, 0}, {50, 50_000, 0, 100}, {4, 50_000, 0, 1000}, {4, 50_000, 4, 600}, {1, 50_000, 10, 0}, {12, 50_000, 0, 400}, {5000, 50_000, 0, 0}} {
 		status := feed(&traffic, func(i int) Sample {
 			elsewhere := Region{Continues: i%phase.oneIn == 0, Cached: phase.history}
-			return Sample{IsPortable: i%10 >= phase.stuckInTen, ReliesOnCache: ReliesOnCache(&Region{}, []Region{elsewhere})}
+			return Sample{CanForward: i%10 >= phase.stuckInTen, ReliesOnCache: ReliesOnCache(&Region{}, []Region{elsewhere})}
 		})
-		if status.Anchor != phase.want {
-			t.Errorf("%+v: the anchor is %d", phase, status.Anchor)
+		if status.StickyShare != phase.want {
+			t.Errorf("%+v: the anchor is %d", phase, status.StickyShare)
 		}
 	}
 }

@@ -29,23 +29,23 @@ import (
 func (p Policy) StepCanary(s State, obs core.Observation, now time.Time) State {
 	began := now.Add(-obs.Took)
 	switch {
-	case obs.Sight == core.SawReady && s.canaryDown:
+	case obs.Kind == core.SawReady && s.canaryDown:
 		if began.Before(s.failed) {
 			return s // the response may predate the pod's latest failure
 		}
 		s.canaryDown = false
 		return p.onReady(s, began, now)
-	case obs.Sight == core.SawReady:
+	case obs.Kind == core.SawReady:
 		s.canaries = 0
 		return s
-	case obs.Sight == 0, !s.pod.Takes(), s.served.After(began):
+	case obs.Kind == 0, !s.pod.Takes(), s.served.After(began):
 		return s
 	}
 	s.canaries++
 	if s.canaries < max(1, p.Canaries) {
 		return s
 	}
-	s = p.markDown(s, core.PodGone, verdict.FailingCanary, "canary failed repeatedly ("+obs.Sight.String()+"): the pod reports ready but does not generate", now)
+	s = p.markDown(s, core.PodGone, verdict.FailingCanary, "canary failed repeatedly ("+obs.Kind.String()+"): the pod reports ready but does not generate", now)
 	s.canaryDown = true
 	return s
 }
@@ -84,7 +84,7 @@ func (p Policy) forModels(models int) (_ Policy, poll time.Duration) {
 
 // runCanaries sends canaries to one model on one pod. It has its own goroutine
 // and semaphore, so that a hung canary cannot delay readiness probes.
-func (r *Runner) runCanaries(ctx context.Context, w *watch, m *seat) {
+func (r *Runner) runCanaries(ctx context.Context, w *watch, m *backend) {
 	var asked time.Time
 	early := rand.Float64() // spread the first canaries over the whole interval
 	tick := time.NewTicker(canaryPoll)

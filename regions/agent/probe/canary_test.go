@@ -29,12 +29,12 @@ func withCanary() probe.Policy {
 func TestStepCanary(t *testing.T) {
 	const sec, gone, ready, warming = time.Second, core.PodGone, core.PodReady, core.PodWarming
 	type step struct {
-		at     time.Duration
-		canary bool
-		sight  core.Sight
-		took   time.Duration
-		want   core.PodState
-		due    time.Duration // of the next canary, if the newest began as this one did; -1 for none
+		at       time.Duration
+		canary   bool
+		observed core.ObservationKind
+		took     time.Duration
+		want     core.PodState
+		due      time.Duration // of the next canary, if the newest began as this one did; -1 for none
 	}
 	first := step{0, false, core.SawReady, 0, ready, 30 * sec}
 	for _, c := range []struct {
@@ -74,7 +74,7 @@ func TestStepCanary(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			policy, state := withCanary(), probe.State{}
 			for i, s := range c.steps {
-				obs, now := core.Observation{Sight: s.sight, Took: s.took}, epoch.Add(s.at)
+				obs, now := core.Observation{Kind: s.observed, Took: s.took}, epoch.Add(s.at)
 				if s.canary {
 					state = policy.StepCanary(state, obs, now)
 				} else {
@@ -109,22 +109,22 @@ func TestCanaryProperties(t *testing.T) {
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
 			now = now.Add(time.Duration(rapid.IntRange(0, 3000).Draw(t, "ms")) * ms)
 			obs := core.Observation{
-				Sight: core.Sight(rapid.IntRange(0, 8).Draw(t, "sight")),
-				Took:  time.Duration(rapid.IntRange(0, 400).Draw(t, "took")) * ms,
+				Kind: core.ObservationKind(rapid.IntRange(0, 8).Draw(t, "sight")),
+				Took: time.Duration(rapid.IntRange(0, 400).Draw(t, "took")) * ms,
 			}
 			before, canary := state, rapid.Bool().Draw(t, "canary")
 			if !canary {
 				state = policy.Step(before, obs, now)
 				if barred && state.Pod().Takes() {
-					t.Fatalf("%v brought in a pod that its canaries took out", obs.Sight)
+					t.Fatalf("%v brought in a pod that its canaries took out", obs.Kind)
 				}
 				continue
 			}
 			state = policy.StepCanary(before, obs, now)
 			enters, leaves := state.Pod().Takes() && !before.Pod().Takes(), before.Pod().Takes() && !state.Pod().Takes()
-			switch good := obs.Sight == core.SawReady; {
-			case good && leaves, !good && enters, obs.Sight == 0 && state != before:
-				t.Fatalf("a canary that saw %v: from %v to %v", obs.Sight, before.Pod(), state.Pod())
+			switch good := obs.Kind == core.SawReady; {
+			case good && leaves, !good && enters, obs.Kind == 0 && state != before:
+				t.Fatalf("a canary that saw %v: from %v to %v", obs.Kind, before.Pod(), state.Pod())
 			case good:
 				barred = barred && !state.Pod().Takes() && state == before
 			case leaves:
@@ -143,17 +143,17 @@ type zombie struct {
 
 func (z *zombie) Probe(ctx context.Context, _ core.Pod, _ core.ModelName) core.Observation {
 	z.asked.Add(1)
-	sight := core.Sight(z.sees.Load())
-	if sight == core.SawTimeout {
+	observed := core.ObservationKind(z.sees.Load())
+	if observed == core.SawTimeout {
 		<-ctx.Done()
 	}
-	return core.Observation{Sight: sight}
+	return core.Observation{Kind: observed}
 }
 
 // TestZombieIsFoundByItsCanary checks that hung canaries remove a pod whose
 // readiness probes keep passing.
 func TestZombieIsFoundByItsCanary(t *testing.T) {
-	for _, sight := range []core.Sight{core.SawTimeout, core.SawNotReady} {
+	for _, observed := range []core.ObservationKind{core.SawTimeout, core.SawNotReady} {
 		virtualtime.Test(t, func(t *testing.T) {
 			w, z := newFakePods(), &zombie{}
 			w.set("a", core.SawReady)
@@ -166,43 +166,43 @@ func TestZombieIsFoundByItsCanary(t *testing.T) {
 			if got := w.takeChanges(); len(got) != 1 || got[0].to != core.PodReady || z.asked.Load() < 3 || z.asked.Load() > 5 {
 				t.Fatalf("got changes %v after %d canaries", got, z.asked.Load())
 			}
-			z.sees.Store(uint32(sight))
+			z.sees.Store(uint32(observed))
 			died := time.Since(w.begin)
 			// One interval, two timeouts, the retry delay between them and one
 			// poll.
 			wait(30*time.Second + 2*o.CanaryTimeout + 5*time.Second + time.Second)
 			got := w.takeChanges()
 			if len(got) != 1 || got[0].to != core.PodGone {
-				t.Fatalf("%v: died at %v, got changes %v", sight, died, got)
+				t.Fatalf("%v: died at %v, got changes %v", observed, died, got)
 			}
 			probes := w.probed("a")
 			for i := 1; i < len(probes); i++ {
 				if gap := probes[i] - probes[i-1]; gap > o.Policy.EveryOut {
-					t.Errorf("%v: %v between two probes", sight, gap)
+					t.Errorf("%v: %v between two probes", observed, gap)
 				}
 			}
 			wait(10 * time.Minute)
 			if got := w.takeChanges(); len(got) != 0 {
-				t.Fatalf("%v: while not generating, got changes %v", sight, got)
+				t.Fatalf("%v: while not generating, got changes %v", observed, got)
 			}
 			z.sees.Store(uint32(core.SawReady))
 			wait(o.CanaryTimeout + 10*time.Second)
 			if got := w.takeChanges(); len(got) == 0 || got[0].to != core.PodWarming {
-				t.Fatalf("%v: after recovery, got changes %v", sight, got)
+				t.Fatalf("%v: after recovery, got changes %v", observed, got)
 			}
-			if n := testutil.ToFloat64(counter(t, o.Registry, "rhumb_probe_canaries_total", sight.String())); n < 2 {
-				t.Errorf("%v: %v canaries are counted", sight, n)
+			if n := testutil.ToFloat64(counter(t, o.Registry, "rhumb_probe_canaries_total", observed.String())); n < 2 {
+				t.Errorf("%v: %v canaries are counted", observed, n)
 			}
 			r.SetPods(nil)
 			if n := testutil.CollectAndCount(o.Registry, "rhumb_probe_canaries_total"); n != 0 {
-				t.Errorf("%v: %d series of a pod that is gone", sight, n)
+				t.Errorf("%v: %d series of a pod that is gone", observed, n)
 			}
 		})
 	}
 }
 
 // counter is one series of a registry as a collector.
-func counter(t *testing.T, registry *prometheus.Registry, name, sight string) prometheus.Collector {
+func counter(t *testing.T, registry *prometheus.Registry, name, observed string) prometheus.Collector {
 	t.Helper()
 	families, err := registry.Gather()
 	if err != nil {
@@ -212,7 +212,7 @@ func counter(t *testing.T, registry *prometheus.Registry, name, sight string) pr
 	for _, f := range families {
 		for _, m := range f.GetMetric() {
 			for _, l := range m.GetLabel() {
-				if f.GetName() == name && l.GetName() == "sight" && l.GetValue() == sight {
+				if f.GetName() == name && l.GetName() == "sight" && l.GetValue() == observed {
 					c.Add(m.GetCounter().GetValue())
 				}
 			}
@@ -235,7 +235,7 @@ func TestRequestsSpareTheCanary(t *testing.T) {
 		wait(2 * time.Minute)
 		before := z.asked.Load()
 		for range 30 {
-			r.Observe(core.Observation{Pod: "a", Model: "llama", Sight: core.SawServed})
+			r.Observe(core.Observation{Pod: "a", Model: "llama", Kind: core.SawServed})
 			wait(10 * time.Second)
 		}
 		if now := z.asked.Load(); before < 3 || now > before+1 { // one may have been under way
@@ -255,7 +255,7 @@ func TestManyModelsShareTheCanaries(t *testing.T) {
 			o.Canary = proberFunc(func(_ context.Context, _ core.Pod, model core.ModelName) core.Observation {
 				asked.Store(model, true)
 				count.Add(1)
-				return core.Observation{Sight: core.SawReady}
+				return core.Observation{Kind: core.SawReady}
 			})
 			w, pod := newFakePods(), pods("a")[0]
 			w.set("a", core.SawReady)
@@ -284,9 +284,9 @@ func TestHealthIsPerModel(t *testing.T) {
 		var broken atomic.Bool
 		models := proberFunc(func(_ context.Context, _ core.Pod, model core.ModelName) core.Observation {
 			if model == "mistral" && broken.Load() {
-				return core.Observation{Sight: core.SawNotReady}
+				return core.Observation{Kind: core.SawNotReady}
 			}
-			return core.Observation{Sight: core.SawReady}
+			return core.Observation{Kind: core.SawReady}
 		})
 		var mu sync.Mutex
 		states := map[core.ModelName]core.PodState{} // guarded by mu

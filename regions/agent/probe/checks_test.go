@@ -10,12 +10,12 @@ import (
 )
 
 // observeEverySecond applies the sights to a ready pod, and returns its state and the time of the last.
-func observeEverySecond(sights ...core.Sight) (probe.State, time.Time) {
+func observeEverySecond(observations ...core.ObservationKind) (probe.State, time.Time) {
 	var s probe.State
 	now := time.Unix(100, 0)
-	for _, sight := range append([]core.Sight{core.SawReady}, sights...) {
+	for _, observed := range append([]core.ObservationKind{core.SawReady}, observations...) {
 		now = now.Add(time.Second)
-		s = probe.DefaultPolicy().Step(s, core.Observation{Sight: sight, Took: 400 * ms}, now)
+		s = probe.DefaultPolicy().Step(s, core.Observation{Kind: observed, Took: 400 * ms}, now)
 	}
 	return s, now
 }
@@ -23,20 +23,20 @@ func observeEverySecond(sights ...core.Sight) (probe.State, time.Time) {
 func TestFindings(t *testing.T) {
 	const ready, timeout, refused = core.SawReady, core.SawTimeout, core.SawRefused
 	for name, c := range map[string]struct {
-		sights []core.Sight
-		want   verdict.Finding
+		observations []core.ObservationKind
+		want         verdict.Finding
 	}{
-		"one timeout":              {[]core.Sight{timeout}, verdict.Passing},
-		"two timeouts":             {[]core.Sight{timeout, timeout}, verdict.Unanswered},
-		"a paused pod crashes":     {[]core.Sight{timeout, timeout, refused}, verdict.Refused},
-		"a busy pod drains":        {[]core.Sight{timeout, timeout, core.SawClosed}, verdict.Closing},
-		"a dead pod's host leaves": {[]core.Sight{refused, timeout, timeout}, verdict.Refused},
-		"asleep":                   {[]core.Sight{core.SawPaused}, verdict.Suspended},
-		"it dies in its sleep":     {[]core.Sight{core.SawPaused, core.SawNotReady}, verdict.NotReady},
-		"repeated pauses":          {[]core.Sight{timeout, timeout, ready, timeout, timeout, ready, timeout, timeout, ready}, verdict.Passing},
-		"repeated crashes":         {[]core.Sight{refused, ready, refused, ready, refused, ready}, verdict.Refused},
+		"one timeout":              {[]core.ObservationKind{timeout}, verdict.Passing},
+		"two timeouts":             {[]core.ObservationKind{timeout, timeout}, verdict.Unanswered},
+		"a paused pod crashes":     {[]core.ObservationKind{timeout, timeout, refused}, verdict.Refused},
+		"a busy pod drains":        {[]core.ObservationKind{timeout, timeout, core.SawClosed}, verdict.Closing},
+		"a dead pod's host leaves": {[]core.ObservationKind{refused, timeout, timeout}, verdict.Refused},
+		"asleep":                   {[]core.ObservationKind{core.SawPaused}, verdict.Suspended},
+		"it dies in its sleep":     {[]core.ObservationKind{core.SawPaused, core.SawNotReady}, verdict.NotReady},
+		"repeated pauses":          {[]core.ObservationKind{timeout, timeout, ready, timeout, timeout, ready, timeout, timeout, ready}, verdict.Passing},
+		"repeated crashes":         {[]core.ObservationKind{refused, ready, refused, ready, refused, ready}, verdict.Refused},
 	} {
-		if s, _ := observeEverySecond(c.sights...); s.Checks().Finding != c.want {
+		if s, _ := observeEverySecond(c.observations...); s.Checks().Finding != c.want {
 			t.Errorf("%s: finding %d, want %d", name, s.Checks().Finding, c.want)
 		}
 	}

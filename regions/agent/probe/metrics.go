@@ -45,19 +45,19 @@ func newMetrics(registry *prometheus.Registry) *metrics {
 }
 
 func (m *metrics) observed(obs core.Observation) prometheus.Counter {
-	return m.observations.WithLabelValues(string(obs.Model), string(obs.Pod), obs.Sight.String())
+	return m.observations.WithLabelValues(string(obs.Model), string(obs.Pod), obs.Kind.String())
 }
 
 func (m *metrics) countCanary(obs core.Observation) {
-	m.canaries.WithLabelValues(string(obs.Model), string(obs.Pod), obs.Sight.String()).Inc()
+	m.canaries.WithLabelValues(string(obs.Model), string(obs.Pod), obs.Kind.String()).Inc()
 }
 
 // forget deletes a removed pod's series, so that pod churn does not grow
 // cardinality.
 func (m *metrics) forget(pod core.PodID, model core.ModelName) {
-	for sight := range core.SawPaused + 1 { // a partial match would scan the series of all models
-		m.observations.DeleteLabelValues(string(model), string(pod), sight.String())
-		m.canaries.DeleteLabelValues(string(model), string(pod), sight.String())
+	for observed := range core.SawPaused + 1 { // a partial match would scan the series of all models
+		m.observations.DeleteLabelValues(string(model), string(pod), observed.String())
+		m.canaries.DeleteLabelValues(string(model), string(pod), observed.String())
 	}
 	for state := range core.PodDraining + 1 {
 		m.changes.DeleteLabelValues(string(model), string(pod), state.String())

@@ -24,7 +24,7 @@ type Options struct {
 	Policy Policy
 	// Round is required. It checks a whole pod, even one without models, and passes each model's result to report as soon
 	// as it is known. Zero means inconclusive.
-	Round func(ctx context.Context, pod core.Pod, report func(core.ModelName, core.Sight))
+	Round func(ctx context.Context, pod core.Pod, report func(core.ModelName, core.ObservationKind))
 	// Activity, if not nil, returns the number of requests on a pod and the time since its last output. A healthy pod's
 	// rounds are then up to 2 s apart while it delivers output, or has no requests in a pool of over 250 pods.
 	Activity func(core.PodID) (requests int, silence time.Duration)

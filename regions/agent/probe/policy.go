@@ -141,7 +141,7 @@ func (p Policy) Step(s State, obs core.Observation, now time.Time) State {
 	if s.since.IsZero() {
 		s.since = now
 	}
-	switch obs.Sight {
+	switch obs.Kind {
 	case core.SawReady:
 		return p.onReady(s, now.Add(-obs.Took), now)
 	case core.SawNotReady:

@@ -18,11 +18,11 @@ const ms = time.Millisecond
 
 // step is a timed observation and the expected state.
 type step struct {
-	at      time.Duration
-	sight   core.Sight
-	took    time.Duration
-	want    core.PodState
-	suspect bool
+	at       time.Duration
+	observed core.ObservationKind
+	took     time.Duration
+	want     core.PodState
+	suspect  bool
 }
 
 func TestStep(t *testing.T) {
@@ -179,12 +179,12 @@ func TestStep(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			policy, state := probe.DefaultPolicy(), probe.State{}
 			for i, s := range c.steps {
-				obs := core.Observation{Pod: "a", Model: "llama", Sight: s.sight, Took: s.took}
+				obs := core.Observation{Pod: "a", Model: "llama", Kind: s.observed, Took: s.took}
 				before := state
 				state = policy.Step(state, obs, epoch.Add(s.at))
 				if state.Pod() != s.want || state.Suspect() != s.suspect {
 					t.Fatalf("step %d, at %v after %v: %v (suspect %v), want %v (suspect %v)",
-						i+1, s.at, s.sight, state.Pod(), state.Suspect(), s.want, s.suspect)
+						i+1, s.at, s.observed, state.Pod(), state.Suspect(), s.want, s.suspect)
 				}
 				if changed := state.Pod() != before.Pod(); changed && (state.Why() == "" || !state.Since().Equal(epoch.Add(s.at))) {
 					t.Fatalf("step %d: changed without a reason or since %v: %q", i+1, state.Since(), state.Why())
@@ -198,8 +198,8 @@ func TestNoSlowStart(t *testing.T) {
 	policy := probe.DefaultPolicy()
 	policy.SlowStart = 0
 	var state probe.State
-	for i, sight := range []core.Sight{core.SawNotReady, core.SawReady} {
-		state = policy.Step(state, core.Observation{Sight: sight}, epoch.Add(time.Duration(i)*time.Second))
+	for i, observed := range []core.ObservationKind{core.SawNotReady, core.SawReady} {
+		state = policy.Step(state, core.Observation{Kind: observed}, epoch.Add(time.Duration(i)*time.Second))
 	}
 	if state.Pod() != core.PodReady {
 		t.Fatalf("without slow start a pod that is back is ready, got %v", state.Pod())
@@ -208,12 +208,12 @@ func TestNoSlowStart(t *testing.T) {
 
 func TestHoldIsBounded(t *testing.T) {
 	policy, now := probe.DefaultPolicy(), epoch
-	state := policy.Step(probe.State{}, core.Observation{Sight: core.SawReady}, now)
+	state := policy.Step(probe.State{}, core.Observation{Kind: core.SawReady}, now)
 	for fall := range 40 {
 		now = now.Add(time.Second)
-		state = policy.Step(state, core.Observation{Sight: core.SawRefused}, now)
+		state = policy.Step(state, core.Observation{Kind: core.SawRefused}, now)
 		now = now.Add(policy.HoldMax)
-		state = policy.Step(state, core.Observation{Sight: core.SawReady}, now)
+		state = policy.Step(state, core.Observation{Kind: core.SawReady}, now)
 		if !state.Pod().Takes() {
 			t.Fatalf("fall %d: still held after %v", fall+1, policy.HoldMax)
 		}
@@ -222,32 +222,32 @@ func TestHoldIsBounded(t *testing.T) {
 
 func TestDue(t *testing.T) {
 	policy := probe.DefaultPolicy()
-	type sights []struct {
-		at    time.Duration
-		sight core.Sight
+	type observations []struct {
+		at       time.Duration
+		observed core.ObservationKind
 	}
 	for _, c := range []struct {
-		name   string
-		sights sights
-		probed time.Duration // of the newest probe
-		want   time.Duration // after the epoch
+		name         string
+		observations observations
+		probed       time.Duration // of the newest probe
+		want         time.Duration // after the epoch
 	}{
-		{"ready", sights{{1 * ms, core.SawReady}}, 0, 500 * ms},
-		{"suspect after a lost request", sights{{1 * ms, core.SawReady}, {100 * ms, core.SawLost}}, 0, 100 * ms},
-		{"after an aborted request", sights{{1 * ms, core.SawReady}, {100 * ms, core.SawAborted}}, 0, 100 * ms},
-		{"suspect, but just probed", sights{{1 * ms, core.SawReady}, {2 * ms, core.SawLost}}, 0, 20 * ms},
-		{"suspect, probe in flight is newer", sights{{1 * ms, core.SawReady}, {2 * ms, core.SawLost}}, 5 * ms, 505 * ms},
-		{"after the first timeout", sights{{1 * ms, core.SawReady}, {900 * ms, core.SawTimeout}}, 500 * ms, 900 * ms},
-		{"just ejected", sights{{1 * ms, core.SawReady}, {100 * ms, core.SawLost}, {101 * ms, core.SawLost}}, 0, 101 * ms},
-		{"just refused", sights{{1 * ms, core.SawReady}, {500 * ms, core.SawRefused}}, 500 * ms, 1000 * ms},
-		{"gone for 8 s", sights{{0, core.SawRefused}, {8000 * ms, core.SawRefused}}, 8000 * ms, 9000 * ms},
-		{"gone for long", sights{{0, core.SawRefused}}, 3600 * time.Second, 3605 * time.Second},
-		{"never answered", sights{{0, core.SawTimeout}}, 0, 500 * ms},
+		{"ready", observations{{1 * ms, core.SawReady}}, 0, 500 * ms},
+		{"suspect after a lost request", observations{{1 * ms, core.SawReady}, {100 * ms, core.SawLost}}, 0, 100 * ms},
+		{"after an aborted request", observations{{1 * ms, core.SawReady}, {100 * ms, core.SawAborted}}, 0, 100 * ms},
+		{"suspect, but just probed", observations{{1 * ms, core.SawReady}, {2 * ms, core.SawLost}}, 0, 20 * ms},
+		{"suspect, probe in flight is newer", observations{{1 * ms, core.SawReady}, {2 * ms, core.SawLost}}, 5 * ms, 505 * ms},
+		{"after the first timeout", observations{{1 * ms, core.SawReady}, {900 * ms, core.SawTimeout}}, 500 * ms, 900 * ms},
+		{"just ejected", observations{{1 * ms, core.SawReady}, {100 * ms, core.SawLost}, {101 * ms, core.SawLost}}, 0, 101 * ms},
+		{"just refused", observations{{1 * ms, core.SawReady}, {500 * ms, core.SawRefused}}, 500 * ms, 1000 * ms},
+		{"gone for 8 s", observations{{0, core.SawRefused}, {8000 * ms, core.SawRefused}}, 8000 * ms, 9000 * ms},
+		{"gone for long", observations{{0, core.SawRefused}}, 3600 * time.Second, 3605 * time.Second},
+		{"never answered", observations{{0, core.SawTimeout}}, 0, 500 * ms},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var state probe.State
-			for _, s := range c.sights {
-				state = policy.Step(state, core.Observation{Sight: s.sight}, epoch.Add(s.at))
+			for _, s := range c.observations {
+				state = policy.Step(state, core.Observation{Kind: s.observed}, epoch.Add(s.at))
 			}
 			if got := policy.Due(state, epoch.Add(c.probed)).Sub(epoch); got != c.want {
 				t.Fatalf("due at %v, want %v", got, c.want)
@@ -268,21 +268,21 @@ func TestStepProperties(t *testing.T) {
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
 			now = now.Add(time.Duration(rapid.IntRange(0, 3000).Draw(t, "ms")) * ms)
 			obs := core.Observation{
-				Sight: core.Sight(rapid.IntRange(0, 8).Draw(t, "sight")),
-				Took:  time.Duration(rapid.IntRange(0, 400).Draw(t, "took")) * ms,
+				Kind: core.ObservationKind(rapid.IntRange(0, 8).Draw(t, "sight")),
+				Took: time.Duration(rapid.IntRange(0, 400).Draw(t, "took")) * ms,
 			}
 			before := state
 			state = policy.Step(before, obs, now)
-			if err := checkStep(policy, before, state, obs.Sight, now); err != nil {
-				t.Fatalf("%v, then %v: %v", before, obs.Sight, err)
+			if err := checkStep(policy, before, state, obs.Kind, now); err != nil {
+				t.Fatalf("%v, then %v: %v", before, obs.Kind, err)
 			}
 		}
 	})
 }
 
-func checkStep(policy probe.Policy, before, after probe.State, sight core.Sight, now time.Time) error {
+func checkStep(policy probe.Policy, before, after probe.State, observed core.ObservationKind, now time.Time) error {
 	enters := after.Pod().Takes() && !before.Pod().Takes()
-	switch sight {
+	switch observed {
 	case core.SawReady:
 		if before.Pod().Takes() && !after.Pod().Takes() {
 			return fmt.Errorf("a successful probe removed the pod")
@@ -296,7 +296,7 @@ func checkStep(policy probe.Policy, before, after probe.State, sight core.Sight,
 			return fmt.Errorf("a served request changed it to %v", after.Pod())
 		}
 	}
-	if enters && sight != core.SawReady {
+	if enters && observed != core.SawReady {
 		return fmt.Errorf("pod entered rotation without a successful probe")
 	}
 	if wait := policy.Due(after, now).Sub(now); wait < policy.Spacing || wait > policy.EveryOut {

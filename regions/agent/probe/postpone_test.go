@@ -80,10 +80,10 @@ func TestRoundFollowsTheLastOutputByOneInterval(t *testing.T) {
 func TestOnlyRoutineRoundsArePostponed(t *testing.T) {
 	for name, cause := range map[string]func(*probe.Runner, core.Pod){
 		"a lost request": func(r *probe.Runner, p core.Pod) {
-			r.Observe(core.Observation{Pod: p.ID, Model: "m", Sight: core.SawLost})
+			r.Observe(core.Observation{Pod: p.ID, Model: "m", Kind: core.SawLost})
 		},
 		"a closed connection": func(r *probe.Runner, p core.Pod) {
-			r.Observe(core.Observation{Pod: p.ID, Model: "m", Sight: core.SawClosed})
+			r.Observe(core.Observation{Pod: p.ID, Model: "m", Kind: core.SawClosed})
 		},
 		"a call of Check": func(r *probe.Runner, p core.Pod) { r.Check(context.Background(), p.ID) },
 		"a new model": func(r *probe.Runner, p core.Pod) {

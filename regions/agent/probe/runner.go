@@ -141,8 +141,8 @@ func (r *Runner) Observe(obs core.Observation) {
 	if w == nil {
 		return
 	}
-	r.apply(w, w.seat(obs.Model), obs)
-	if obs.Sight != core.SawServed { // the common case, which never makes a probe due
+	r.apply(w, w.backend(obs.Model), obs)
+	if obs.Kind != core.SawServed { // the common case, which never makes a probe due
 		wakeup.Notify(w.wake)
 	}
 }
@@ -216,14 +216,14 @@ func follow(ctx context.Context, signal <-chan struct{}, pod core.PodID, work fu
 
 // round checks a pod once.
 func (r *Runner) round(ctx context.Context, w *watch, began time.Time) {
-	pod, seats, awaited := w.beginRound()
-	r.options.Round(ctx, pod, func(model core.ModelName, sight core.Sight) {
+	pod, backends, awaited := w.beginRound()
+	r.options.Round(ctx, pod, func(model core.ModelName, observed core.ObservationKind) {
 		if ctx.Err() != nil {
 			return // the result reflects the agent's shutdown, not the pod's health
 		}
 		took := time.Since(began)
 		r.metrics.seconds.WithLabelValues(string(model)).Observe(took.Seconds())
-		r.apply(w, seats[model], core.Observation{Pod: w.id, Model: model, Sight: sight, Took: took})
+		r.apply(w, backends[model], core.Observation{Pod: w.id, Model: model, Kind: observed, Took: took})
 	})
 	if awaited != nil {
 		close(awaited)
@@ -231,10 +231,10 @@ func (r *Runner) round(ctx context.Context, w *watch, began time.Time) {
 }
 
 // apply records an observation from a probe or a request. It does nothing if m is nil.
-func (r *Runner) apply(w *watch, m *seat, obs core.Observation) {
+func (r *Runner) apply(w *watch, m *backend, obs core.Observation) {
 	r.step(w, m, obs, r.options.Policy.Step, func(obs core.Observation) {
 		var series *prometheus.Counter
-		switch obs.Sight {
+		switch obs.Kind {
 		case core.SawServed:
 			series = &m.served
 		case core.SawReady:
@@ -251,14 +251,14 @@ func (r *Runner) apply(w *watch, m *seat, obs core.Observation) {
 
 // step advances m's state with the given transition function and reports any
 // change.
-func (r *Runner) step(w *watch, m *seat, obs core.Observation, by func(State, core.Observation, time.Time) State, count func(core.Observation)) {
+func (r *Runner) step(w *watch, m *backend, obs core.Observation, by func(State, core.Observation, time.Time) State, count func(core.Observation)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if m == nil || m.stopped {
 		return
 	}
 	count(obs)
-	if obs.Sight == 0 {
+	if obs.Kind == 0 {
 		r.options.Logger.Debug("probe was inconclusive", "pod", w.id, "model", m.name)
 		return
 	}

@@ -27,8 +27,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 type fakePods struct {
 	mu      sync.Mutex
 	begin   time.Time
-	does    map[core.PodID]core.Sight // what a probe sees; a timeout takes the whole timeout
-	took    time.Duration             // how long an answer takes
+	does    map[core.PodID]core.ObservationKind // what a probe sees; a timeout takes the whole timeout
+	took    time.Duration                       // how long an answer takes
 	probes  map[core.PodID][]time.Duration
 	running int
 	changes []change
@@ -41,16 +41,16 @@ type change struct {
 }
 
 func newFakePods() *fakePods {
-	return &fakePods{begin: time.Now(), does: map[core.PodID]core.Sight{}, probes: map[core.PodID][]time.Duration{}}
+	return &fakePods{begin: time.Now(), does: map[core.PodID]core.ObservationKind{}, probes: map[core.PodID][]time.Duration{}}
 }
 
 func (w *fakePods) Probe(ctx context.Context, pod core.Pod, _ core.ModelName) core.Observation {
 	w.mu.Lock()
 	w.probes[pod.ID] = append(w.probes[pod.ID], time.Since(w.begin))
 	w.running++
-	sight, took := w.does[pod.ID], w.took
+	observed, took := w.does[pod.ID], w.took
 	w.mu.Unlock()
-	if sight == core.SawTimeout {
+	if observed == core.SawTimeout {
 		<-ctx.Done()
 	} else if took > 0 {
 		wait(took)
@@ -58,16 +58,16 @@ func (w *fakePods) Probe(ctx context.Context, pod core.Pod, _ core.ModelName) co
 	w.mu.Lock()
 	w.running--
 	w.mu.Unlock()
-	return core.Observation{Sight: sight}
+	return core.Observation{Kind: observed}
 }
 
 // wait lets virtual time pass.
 func wait(d time.Duration) { <-time.After(d) }
 
-func (w *fakePods) set(id core.PodID, sight core.Sight) {
+func (w *fakePods) set(id core.PodID, observed core.ObservationKind) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.does[id] = sight
+	w.does[id] = observed
 }
 
 func (w *fakePods) onChange(pod core.PodID, _ core.ModelName, from, to core.PodState, _ string) {
@@ -92,16 +92,16 @@ func (w *fakePods) probed(id core.PodID) []time.Duration {
 }
 
 // roundOf returns a round that probes each of a pod's models in turn.
-func roundOf(p probe.Prober) func(context.Context, core.Pod, func(core.ModelName, core.Sight)) {
-	return func(ctx context.Context, pod core.Pod, report func(core.ModelName, core.Sight)) {
+func roundOf(p probe.Prober) func(context.Context, core.Pod, func(core.ModelName, core.ObservationKind)) {
+	return func(ctx context.Context, pod core.Pod, report func(core.ModelName, core.ObservationKind)) {
 		for _, m := range pod.Models {
 			within, cancel := context.WithTimeout(ctx, probe.ReachTimeout)
-			sight := p.Probe(within, pod, m.Name).Sight
-			if sight == 0 && within.Err() != nil {
-				sight = core.SawTimeout
+			observed := p.Probe(within, pod, m.Name).Kind
+			if observed == 0 && within.Err() != nil {
+				observed = core.SawTimeout
 			}
 			cancel()
-			report(m.Name, sight)
+			report(m.Name, observed)
 		}
 	}
 }
@@ -137,7 +137,7 @@ func pods(ids ...core.PodID) []core.Pod {
 
 func TestCrashIsOutWithinASecond(t *testing.T) {
 	for _, c := range []struct {
-		dies  core.Sight
+		dies  core.ObservationKind
 		bound time.Duration
 	}{
 		{core.SawRefused, 500 * ms},
@@ -220,7 +220,7 @@ func TestLostRequestTriggersProbe(t *testing.T) {
 		r.SetPods(pods("a"))
 		wait(1200 * ms)
 		before := len(w.probed("a"))
-		lost := core.Observation{Pod: "a", Model: "llama", Sight: core.SawLost}
+		lost := core.Observation{Pod: "a", Model: "llama", Kind: core.SawLost}
 		r.Observe(lost)
 		synctest.Wait()
 		if got := w.probed("a"); len(got) != before+1 || got[before] != 1200*ms {
@@ -235,8 +235,8 @@ func TestLostRequestTriggersProbe(t *testing.T) {
 		if got := w.takeChanges(); len(got) != 1 || got[0].to != core.PodGone {
 			t.Fatalf("got changes %v", got)
 		}
-		r.Observe(core.Observation{Pod: "stranger", Model: "llama", Sight: core.SawLost})
-		r.Observe(core.Observation{Pod: "a", Model: "stranger", Sight: core.SawLost})
+		r.Observe(core.Observation{Pod: "stranger", Model: "llama", Kind: core.SawLost})
+		r.Observe(core.Observation{Pod: "a", Model: "stranger", Kind: core.SawLost})
 		synctest.Wait()
 		if got := w.takeChanges(); len(got) != 0 {
 			t.Fatalf("got changes for unknown pods: %v", got)
@@ -254,7 +254,7 @@ func TestTwoLostRequestsNeedNoProbe(t *testing.T) {
 		wait(time.Second)
 		w.takeChanges()
 		for range 2 {
-			r.Observe(core.Observation{Pod: "a", Model: "llama", Sight: core.SawLost})
+			r.Observe(core.Observation{Pod: "a", Model: "llama", Kind: core.SawLost})
 		}
 		if got := w.takeChanges(); len(got) != 1 || got[0].to != core.PodEjected {
 			t.Fatalf("got changes %v", got)
@@ -312,7 +312,7 @@ func TestSetPods(t *testing.T) {
 		r.SetPods(set[:1])
 		probes := len(w.probed("b"))
 		w.set("b", core.SawRefused)
-		r.Observe(core.Observation{Pod: "b", Model: "llama", Sight: core.SawRefused})
+		r.Observe(core.Observation{Pod: "b", Model: "llama", Kind: core.SawRefused})
 		wait(time.Second)
 		if got := w.takeChanges(); len(got) != 0 || len(w.probed("b")) != probes {
 			t.Fatalf("removed pod got changes %v and %d more probes", got, len(w.probed("b"))-probes)

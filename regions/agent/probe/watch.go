@@ -16,15 +16,15 @@ type watch struct {
 	wake  chan struct{} // signals that a round may be due; capacity 1
 	ended chan struct{}
 
-	mu      sync.Mutex // guards the fields below and all seats, and serializes the callbacks
-	pod     core.Pod
-	seats   map[core.ModelName]*seat // replaced, never modified
-	grew    bool                     // a model was added since the last round began
-	awaited chan struct{}            // closed by the next round to begin; nil if there is no waiter
+	mu       sync.Mutex // guards the fields below and all backends, and serializes the callbacks
+	pod      core.Pod
+	backends map[core.ModelName]*backend // replaced, never modified
+	grew     bool                        // a model was added since the last round began
+	awaited  chan struct{}               // closed by the next round to begin; nil if there is no waiter
 }
 
-// seat holds the state of one model on a pod.
-type seat struct {
+// backend holds the state of one model on a pod.
+type backend struct {
 	name    core.ModelName
 	ended   chan struct{}
 	state   State
@@ -45,26 +45,26 @@ func (w *watch) sameServer(pod *core.Pod) bool {
 }
 
 // setPod stores pod and returns the models that it gained and lost. The lost ones get no more callbacks.
-func (w *watch) setPod(pod core.Pod) (added, removed []*seat) {
+func (w *watch) setPod(pod core.Pod) (added, removed []*backend) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	seats := make(map[core.ModelName]*seat, len(pod.Models))
+	backends := make(map[core.ModelName]*backend, len(pod.Models))
 	for _, spec := range pod.Models {
-		m := w.seats[spec.Name]
+		m := w.backends[spec.Name]
 		if m == nil {
-			m = &seat{name: spec.Name, ended: make(chan struct{})}
+			m = &backend{name: spec.Name, ended: make(chan struct{})}
 			added = append(added, m)
 		}
-		seats[spec.Name] = m
+		backends[spec.Name] = m
 	}
-	for name, m := range w.seats {
-		if seats[name] == nil {
+	for name, m := range w.backends {
+		if backends[name] == nil {
 			m.stopped = true
 			close(m.ended)
 			removed = append(removed, m)
 		}
 	}
-	w.pod, w.seats = pod, seats
+	w.pod, w.backends = pod, backends
 	if len(added) > 0 {
 		w.grew = true
 		wakeup.Notify(w.wake)
@@ -72,15 +72,15 @@ func (w *watch) setPod(pod core.Pod) (added, removed []*seat) {
 	return added, removed
 }
 
-// seat returns a model's seat, or nil.
-func (w *watch) seat(name core.ModelName) *seat {
+// backend returns a model's backend, or nil.
+func (w *watch) backend(name core.ModelName) *backend {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.seats[name]
+	return w.backends[name]
 }
 
 // snapshot returns the current pod and a model's state.
-func (w *watch) snapshot(m *seat) (core.Pod, State) {
+func (w *watch) snapshot(m *backend) (core.Pod, State) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.pod, m.state
@@ -106,10 +106,10 @@ func (w *watch) due(p Policy, probed time.Time, early float64) time.Time {
 		return time.Time{}
 	}
 	wait := p.Every
-	if len(w.seats) > 0 {
+	if len(w.backends) > 0 {
 		wait = max(p.Every, p.EveryOut)
 	}
-	for _, m := range w.seats {
+	for _, m := range w.backends {
 		wait = min(wait, p.Due(m.state, probed).Sub(probed))
 	}
 	wait -= time.Duration(early * float64(wait))
@@ -124,19 +124,19 @@ func (w *watch) due(p Policy, probed time.Time, early float64) time.Time {
 func (w *watch) isRoutine() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, m := range w.seats {
+	for _, m := range w.backends {
 		if m.state.Pod() != core.PodReady || m.state.Suspect() {
 			return false
 		}
 	}
-	return len(w.seats) > 0 && w.awaited == nil
+	return len(w.backends) > 0 && w.awaited == nil
 }
 
-// beginRound returns the pod, its seats and the channel to close after the round, if any.
-func (w *watch) beginRound() (core.Pod, map[core.ModelName]*seat, chan struct{}) {
+// beginRound returns the pod, its backends and the channel to close after the round, if any.
+func (w *watch) beginRound() (core.Pod, map[core.ModelName]*backend, chan struct{}) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	awaited := w.awaited
 	w.awaited, w.grew = nil, false
-	return w.pod, w.seats, awaited
+	return w.pod, w.backends, awaited
 }

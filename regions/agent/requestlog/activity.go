@@ -59,7 +59,7 @@ func causeOfRetry(try meter.Attempt, isLast bool) (_ causeKey, failed bool) {
 }
 
 func (m *minute) count(a *meter.Account, model string, hasRecord bool) {
-	if a.Aside && a.Outcome == usage.Served {
+	if a.NoSlot && a.Outcome == usage.Served {
 		return // metadata and token counts would hide the latency of inference
 	}
 	t := m.tally(model)

@@ -124,7 +124,7 @@ func TestActivity(t *testing.T) {
 		l.Add(a, "m", true)
 	}
 	old, aside, guest := served("old", time.Hour), served("aside", time.Hour), unserved("guest", usage.Failed, "pod-error", 500)
-	old.Time, aside.Aside, guest.SpilledFrom = noon.Add(-16*time.Minute), true, "us"
+	old.Time, aside.NoSlot, guest.SpilledFrom = noon.Add(-16*time.Minute), true, "us"
 	guest.AddAttempt(meter.Attempt{End: core.EndPodLost})
 	guest.AddAttempt(meter.Attempt{End: core.EndFailed})
 	for _, a := range []*meter.Account{old, aside, guest, unserved("kept", usage.Refused, "queue-full", 429)} {

@@ -56,17 +56,17 @@ func (s *Signals) Reading(pod core.PodID, model core.ModelName) (Reading, bool) 
 }
 
 // KVUsage returns [Reading.Full] for each pod and model for which it is known.
-func (s *Signals) KVUsage() map[core.Seat]core.Permille {
+func (s *Signals) KVUsage() map[core.BackendID]core.Permille {
 	s.mu.Lock()
 	watches := s.watches // SetPods replaces the map, and never changes it
 	s.mu.Unlock()
-	now, all := s.options.Now(), map[core.Seat]core.Permille{}
+	now, all := s.options.Now(), map[core.BackendID]core.Permille{}
 	for id, w := range watches {
 		w.mu.Lock()
 		if w.hasKV || w.reportsKV {
 			for name, m := range w.models {
 				if full, at := w.kvUsageLocked(name, m); full >= 0 && now.Sub(at) <= staleAfter {
-					all[core.Seat{Pod: id, Model: name}] = full
+					all[core.BackendID{Pod: id, Model: name}] = full
 				}
 			}
 		}

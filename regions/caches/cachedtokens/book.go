@@ -23,9 +23,9 @@ const (
 	maxCredit = 1 << 30
 )
 
-// Book follows the requests of one model on one pod. The zero value estimates from the index alone, until
+// Estimator follows the requests of one model on one pod. The zero value estimates from the index alone, until
 // [Book.Count] finds counters.
-type Book struct {
+type Estimator struct {
 	engine   Engine // the latest reading
 	hasRead  bool
 	read     uint64   // the number of that reading
@@ -100,7 +100,7 @@ const (
 )
 
 // Open adds a request. Unless the ticket is zero, the caller must call [Book.Close].
-func (b *Book) Open(now time.Time, p Prompt) (Quote, Ticket) {
+func (b *Estimator) Open(now time.Time, p Prompt) (Quote, Ticket) {
 	if b.engine.IsOff {
 		return Quote{}, 0
 	}
@@ -132,7 +132,7 @@ func (b *Book) Open(now time.Time, p Prompt) (Quote, Ticket) {
 }
 
 // judge returns what the index alone says about a prompt.
-func (b *Book) judge(now time.Time, p *Prompt) (kind, Quote) {
+func (b *Estimator) judge(now time.Time, p *Prompt) (kind, Quote) {
 	hashed, size := prefix.Bytes(p.Blocks), p.size()
 	// A match ends somewhere in the block that follows it.
 	endOf := func(matched int) int { return min(nextEnd(matched), size) }
@@ -165,7 +165,7 @@ func nextEnd(bytes int) int {
 }
 
 // Close records that a request has ended. input and cached are the counts in its response, or 0 if it was not served.
-func (b *Book) Close(t Ticket, input, cached int64) {
+func (b *Estimator) Close(t Ticket, input, cached int64) {
 	if t <= b.first {
 		return
 	}
@@ -194,19 +194,19 @@ func (b *Book) Close(t Ticket, input, cached int64) {
 
 // ReportNone records, before [Book.Close], that a response gave its cached tokens as 0. Unless there are counters to contradict it,
 // the engine is taken at its word from then on.
-func (b *Book) ReportNone(t Ticket) {
+func (b *Estimator) ReportNone(t Ticket) {
 	if t > b.first && !b.engine.countsHits() {
 		b.addReporter(b.entries[t-b.first-1].path)
 	}
 }
 
-func (b *Book) addReporter(path string) {
+func (b *Estimator) addReporter(path string) {
 	if len(b.reporter) < maxAPIs && !slices.Contains(b.reporter, path) {
 		b.reporter = append(b.reporter, strings.Clone(path)) // it may be part of a request's head
 	}
 }
 
-func (b *Book) owe(to sender.ID, tokens int64) {
+func (b *Estimator) owe(to sender.ID, tokens int64) {
 	if _, isKnown := b.owed[to]; !isKnown && (b.owed == nil || len(b.owed) >= maxKeys) {
 		b.owed = map[sender.ID]int64{}
 	}
@@ -214,7 +214,7 @@ func (b *Book) owe(to sender.ID, tokens int64) {
 }
 
 // forgetRequests leaves the estimates of the unsettled requests as they are.
-func (b *Book) forgetRequests() {
+func (b *Estimator) forgetRequests() {
 	b.first += Ticket(len(b.entries))
 	b.entries = slices.Delete(b.entries, 0, len(b.entries))
 	b.readings = b.readings[:0]

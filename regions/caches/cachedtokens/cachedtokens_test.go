@@ -55,7 +55,7 @@ func (p *pod) read(salt sender.ID, tokens []string) (hits int64) {
 // rig is a gateway with one pod, whose metrics it reads every second.
 type rig struct {
 	pod      pod
-	book     Book
+	book     Estimator
 	index    prefix.Index
 	random   *rand.Rand
 	now      time.Time
@@ -289,7 +289,7 @@ func TestIndexAloneGivesAnEstimate(t *testing.T) {
 func TestEngineWithoutCountersIsBelievedIfItReportsZero(t *testing.T) {
 	prompt := Prompt{By: 1, Bytes: 4096, Blocks: 20}
 	prompt.Match.Whole.Bytes = prefix.Bytes(20)
-	var b Book
+	var b Estimator
 	b.Count(time.Unix(0, 0), Engine{})
 	_, ticket := b.Open(time.Unix(1, 0), Prompt{By: 1})
 	b.ReportNone(ticket)
@@ -329,7 +329,7 @@ func TestNoEstimateIfTheCacheIsOff(t *testing.T) {
 	prompt := Prompt{By: 1, Bytes: 4096, Blocks: 20}
 	prompt.Match.Whole.Bytes = prefix.Bytes(20)
 	for engine, wantsEstimate := range map[Engine]bool{{}: true, {Block: 16, IsOff: true}: false, {Block: 16}: true, {Queries: 1}: true} {
-		var b Book
+		var b Estimator
 		b.Count(time.Unix(0, 0), engine)
 		if q, _ := b.Open(time.Unix(1, 0), prompt); (q.Tokens(1000) > 0) != wantsEstimate {
 			t.Errorf("%+v: %d of 1000 tokens", engine, q.Tokens(1000))

@@ -38,7 +38,7 @@ type reading struct {
 }
 
 // Count records a reading, and settles those whose requests have ended.
-func (b *Book) Count(now time.Time, e Engine) {
+func (b *Estimator) Count(now time.Time, e Engine) {
 	before := b.engine
 	queries, hits := e.Queries-before.Queries, e.Hits-before.Hits
 	b.engine = e
@@ -65,7 +65,7 @@ func (b *Book) Count(now time.Time, e Engine) {
 
 // settle divides a reading among the requests that were sent before it. An engine counts a request when it starts it, so the
 // last of them may be in a later reading.
-func (b *Book) settle(sent []entry, r *reading) {
+func (b *Estimator) settle(sent []entry, r *reading) {
 	all := counts{b.carried.queries + r.queries, b.carried.hits + r.hits}
 	b.carried = counts{}
 	var own int64
@@ -94,7 +94,7 @@ func (b *Book) settle(sent []entry, r *reading) {
 
 // divide gives each request its part of the hits. Up to others of them may belong to other senders, and within that range the
 // index is trusted.
-func (b *Book) divide(counted []entry, hits, others int64) {
+func (b *Estimator) divide(counted []entry, hits, others int64) {
 	var sum struct{ expected, base, most, input int64 }
 	for i := range counted {
 		e := &counted[i]

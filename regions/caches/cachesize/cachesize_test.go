@@ -16,7 +16,7 @@ const (
 
 // engine keeps the last keptTurns conversations, and gets one turn a second.
 type engine struct {
-	Meter
+	Estimator
 	now      time.Time
 	rng      *rand.Rand
 	cached   []uint32 // oldest first
@@ -33,10 +33,10 @@ type engine struct {
 
 func newEngine(reported int64) *engine {
 	return &engine{
-		Meter: Meter{Estimate: &Estimate{Shown: Shown{Reported: reported}}},
-		now:   time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC),
-		rng:   rand.New(rand.NewPCG(1, 2)),
-		loses: func(uint32) float64 { return 0 },
+		Estimator: Estimator{Estimate: &Estimate{Shown: Shown{Reported: reported}}},
+		now:       time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC),
+		rng:       rand.New(rand.NewPCG(1, 2)),
+		loses:     func(uint32) float64 { return 0 },
 	}
 }
 
@@ -206,7 +206,7 @@ func BenchmarkSend(b *testing.B) {
 	for _, pending := range []int{16, 128, maxUses} {
 		for _, reports := range []bool{true, false} {
 			b.Run(fmt.Sprintf("pending=%d/reports=%t", pending, reports), func(b *testing.B) {
-				m := Meter{Estimate: new(Estimate), counting: true, reports: reports}
+				m := Estimator{Estimate: new(Estimate), counting: true, reports: reports}
 				prompts := make([]Prompt, pending)
 				for i := range prompts {
 					prompts[i].TokensIn = func(n int) int64 { return int64(n) * turnTokens / blocks }

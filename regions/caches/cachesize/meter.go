@@ -8,8 +8,8 @@ import (
 // Counters are an engine's totals of prompt tokens. Queries is 0 if the engine counts only its hits.
 type Counters struct{ Queries, Hits uint64 }
 
-// Meter follows one pod's cache. The zero value measures nothing until it is given an estimate. A nil Meter ignores prompts.
-type Meter struct {
+// Estimator follows one pod's cache. The zero value measures nothing until it is given an estimate. A nil Meter ignores prompts.
+type Estimator struct {
 	// Estimate gets the evidence.
 	Estimate *Estimate
 
@@ -20,10 +20,10 @@ type Meter struct {
 	reports  bool // responses state their cached tokens, which tells the hits of each prompt better than the counters do
 }
 
-func (m *Meter) isOn() bool { return m != nil && m.Estimate != nil }
+func (m *Estimator) isOn() bool { return m != nil && m.Estimate != nil }
 
 // Send records that the pod is sent a long prompt.
-func (m *Meter) Send(sender uint32, p Prompt) {
+func (m *Estimator) Send(sender uint32, p Prompt) {
 	if !m.isOn() {
 		return
 	}
@@ -40,7 +40,7 @@ func (m *Meter) Send(sender uint32, p Prompt) {
 }
 
 // SendShort records that the pod is sent another prompt, of which fresh tokens are new to it.
-func (m *Meter) SendShort(tokens, fresh int64) {
+func (m *Estimator) SendShort(tokens, fresh int64) {
 	if m.isOn() && m.counting {
 		m.Estimate.current().short += tokens
 		m.recency.addShort(fresh)
@@ -51,7 +51,7 @@ func (m *Meter) SendShort(tokens, fresh int64) {
 }
 
 // Report records the cached tokens that the response to a long prompt has stated, or 0 if it has none. Call it before Finish.
-func (m *Meter) Report(blocks []uint32, cached int64) {
+func (m *Estimator) Report(blocks []uint32, cached int64) {
 	if !m.isOn() {
 		return
 	}
@@ -67,7 +67,7 @@ func (m *Meter) Report(blocks []uint32, cached int64) {
 }
 
 // Finish records that the pod has answered a long prompt.
-func (m *Meter) Finish(p Prompt) {
+func (m *Estimator) Finish(p Prompt) {
 	if m.isOn() {
 		m.pending.close(p.Blocks)
 		m.recency.add(p, false, m.Estimate.horizon())
@@ -75,7 +75,7 @@ func (m *Meter) Finish(p Prompt) {
 }
 
 // Drop records that a long prompt has ended without a response.
-func (m *Meter) Drop(p Prompt) {
+func (m *Estimator) Drop(p Prompt) {
 	if m.isOn() {
 		m.pending.close(p.Blocks)
 		m.recency.close(p.Blocks)
@@ -83,7 +83,7 @@ func (m *Meter) Drop(p Prompt) {
 }
 
 // Count records a reading of the engine's counters.
-func (m *Meter) Count(now time.Time, c Counters) {
+func (m *Estimator) Count(now time.Time, c Counters) {
 	if c.Queries < m.counters.Queries || c.Hits < m.counters.Hits {
 		m.Empty()
 	}
@@ -102,9 +102,9 @@ func (m *Meter) Count(now time.Time, c Counters) {
 }
 
 // Empty records that the engine has lost its cache.
-func (m *Meter) Empty() {
+func (m *Estimator) Empty() {
 	if m.counting {
 		m.Estimate.periods = nil // its misses since the restart are among them
 	}
-	*m = Meter{Estimate: m.Estimate}
+	*m = Estimator{Estimate: m.Estimate}
 }

@@ -28,7 +28,7 @@ type Pod struct {
 	Tokens int64 // the estimated size of the pod's cache, or 0 if the size is unknown
 	Proven int64 // the number of tokens that the cache is known to hold
 	// Meter measures the cache's real size. If it is not nil, the ledger reports to it each turn that any agent sends the pod.
-	Meter *cachesize.Meter
+	Meter *cachesize.Estimator
 }
 
 // Sharing returns p with its cache sizes reduced to one model's part, for a cache that several models use. own is the

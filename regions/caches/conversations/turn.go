@@ -37,7 +37,7 @@ const (
 
 // Counts reports whether a [Ledger] tracks req. The request must take a slot, and have a large prompt with block hashes.
 func Counts(req *core.Request) bool {
-	return req.PromptBytes >= countedBytes && len(req.Prefix) > headBlocks && !req.Aside
+	return req.PromptBytes >= countedBytes && len(req.Prefix) > headBlocks && !req.NoSlot
 }
 
 // Name is a hash that identifies a pod, a region or a model, and is the same in all agents. Zero means none.

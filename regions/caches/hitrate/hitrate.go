@@ -9,8 +9,8 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
-// Meter sums what engines report, in their metrics or in responses. The zero value is ready for concurrent use.
-type Meter struct {
+// Tracker sums what engines report, in their metrics or in responses. The zero value is ready for concurrent use.
+type Tracker struct {
 	mu      sync.Mutex
 	windows map[source]window
 }
@@ -22,16 +22,16 @@ type source struct {
 }
 
 // AddScraped records the growth of a pod's counters.
-func (m *Meter) AddScraped(now time.Time, model core.ModelName, t Tokens) {
+func (m *Tracker) AddScraped(now time.Time, model core.ModelName, t Tokens) {
 	m.add(now, source{model: model}, t)
 }
 
 // AddResponse records the usage in a pod's response.
-func (m *Meter) AddResponse(now time.Time, model core.ModelName, pod core.PodID, t Tokens) {
+func (m *Tracker) AddResponse(now time.Time, model core.ModelName, pod core.PodID, t Tokens) {
 	m.add(now, source{model: model, pod: pod}, t)
 }
 
-func (m *Meter) add(now time.Time, from source, t Tokens) {
+func (m *Tracker) add(now time.Time, from source, t Tokens) {
 	if t == (Tokens{}) {
 		return
 	}
@@ -47,7 +47,7 @@ func (m *Meter) add(now time.Time, from source, t Tokens) {
 //
 // Metrics replace responses, which would count the same prompts again. A pod's responses count only if one has had
 // cached tokens, because a pod that does not report them looks like one without hits.
-func (m *Meter) Recent(now time.Time) map[core.ModelName]Tokens {
+func (m *Tracker) Recent(now time.Time) map[core.ModelName]Tokens {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	scraped := map[core.ModelName]Tokens{}

@@ -11,7 +11,7 @@ import (
 var start = time.Unix(1_800_000_000, 0)
 
 func TestSources(t *testing.T) {
-	var m Meter
+	var m Tracker
 	m.AddScraped(start, "both", Tokens{100, 80})
 	m.AddResponse(start, "both", "a", Tokens{50, 10})
 	m.AddScraped(start, "cold", Tokens{100, 0})
@@ -28,7 +28,7 @@ func TestSources(t *testing.T) {
 }
 
 func TestOldPromptsAreForgotten(t *testing.T) {
-	var m Meter
+	var m Tracker
 	m.AddScraped(start, "m", Tokens{100, 0})
 	m.AddScraped(start.Add(time.Minute), "m", Tokens{10, 9})
 	for i, want := range []Tokens{{110, 9}, {10, 9}, {}} {

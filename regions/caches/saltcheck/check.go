@@ -30,7 +30,7 @@ func (all *Checks) Ignored(now time.Time) (paths []string) {
 // Check holds the result of the measurements on one API. The zero value is ready to use, and it is safe for concurrent use.
 type Check struct {
 	mu       sync.Mutex
-	verdict  Verdict
+	verdict  Result
 	measured time.Time // when verdict was found
 	due      time.Time // of the next measurement
 	failed   bool      // the latest measurement gave Unknown
@@ -44,13 +44,13 @@ type Run struct {
 }
 
 // Verdict returns what is known now.
-func (c *Check) Verdict(now time.Time) Verdict {
+func (c *Check) Verdict(now time.Time) Result {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.verdictLocked(now)
 }
 
-func (c *Check) verdictLocked(now time.Time) Verdict {
+func (c *Check) verdictLocked(now time.Time) Result {
 	if c.verdict == Obeyed && now.Sub(c.measured) > lifetime {
 		return Unknown
 	}
@@ -72,7 +72,7 @@ func (c *Check) Begin(now time.Time) (isDue bool, awaited *Run) {
 }
 
 // End records the result of a measurement. Unknown leaves the previous verdict as it is.
-func (c *Check) End(now time.Time, v Verdict) {
+func (c *Check) End(now time.Time, v Result) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.failed = v == Unknown

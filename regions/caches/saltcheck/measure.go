@@ -13,12 +13,12 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
 
-// Verdict is what is known about a pod's handling of the salt.
-type Verdict uint8
+// Result is what is known about a pod's handling of the salt.
+type Result uint8
 
 // The verdicts. Only Obeyed lets a tenant see the pod's counts of cached tokens.
 const (
-	Unknown Verdict = iota
+	Unknown Result = iota
 	Obeyed
 	Ignored
 )
@@ -73,7 +73,7 @@ type Send func(body []byte, salt string) (counts usage.Tokens, ok bool)
 
 // Measure sends a new text twice with one salt, which must give a hit, and then once with each of strangers other salts, which
 // must give none. A router needs several, because it may send one to a worker that lacks the text.
-func Measure(api API, model string, strangers int, send Send) Verdict {
+func Measure(api API, model string, strangers int, send Send) Result {
 	for _, size := range textSizes {
 		body, salt := api.request(model, rand.Text()+strings.Repeat(" the", size)), rand.Text()
 		if first, ok := send(body, salt); !ok || isHit(first) {
@@ -89,7 +89,7 @@ func Measure(api API, model string, strangers int, send Send) Verdict {
 	return Unknown
 }
 
-func measureStrangers(body []byte, strangers int, send Send) Verdict {
+func measureStrangers(body []byte, strangers int, send Send) Result {
 	for range strangers {
 		switch counts, ok := send(body, rand.Text()); {
 		case ok && isHit(counts):

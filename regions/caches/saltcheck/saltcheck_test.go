@@ -39,7 +39,7 @@ func (e *engine) send(body []byte, salt string) (usage.Tokens, bool) {
 func TestMeasure(t *testing.T) {
 	for name, tt := range map[string]struct {
 		engine engine
-		want   Verdict
+		want   Result
 	}{
 		"obeys":                       {engine{block: 16}, Obeyed},
 		"obeys, with large blocks":    {engine{block: 2096}, Obeyed},
@@ -67,7 +67,7 @@ func TestCheckIsRenewedAndExpires(t *testing.T) {
 	for i, step := range []struct {
 		at           time.Duration
 		isDue, waits bool
-		found, want  Verdict
+		found, want  Result
 	}{
 		{0, true, true, Unknown, Unknown},
 		{retryAfter / 2, false, false, Unknown, Unknown},

@@ -23,11 +23,11 @@ type Catalog struct {
 	// Inspected holds the pods that are known to have no models but those in Pods.
 	Inspected map[core.PodID]bool
 	// Versions holds the loaded versions of the models on KServe pods, where they are known.
-	Versions map[core.Seat][]int64
+	Versions map[core.BackendID][]int64
 	// Contexts holds the context sizes that pods list, in tokens.
-	Contexts map[core.Seat]int64
+	Contexts map[core.BackendID]int64
 	// Sharing holds whether the requests on a pod share that context.
-	Sharing map[core.Seat]engine.Sharing
+	Sharing map[core.BackendID]engine.Sharing
 	// Discovered holds the models and adapters that were taken from the pods' model lists.
 	Discovered map[core.ModelName]bool
 	// Unlisted holds the pods whose models are to be discovered, but which have no model list.
@@ -72,9 +72,9 @@ func (s *state) keepOnly(allowed map[core.ModelName]bool) {
 func resolve(states []state, bases map[core.ModelName]core.ModelName, known map[core.ModelName]bool) Catalog {
 	c := Catalog{Adapters: map[core.ModelName]Adapter{}, Described: map[core.ModelName]listing.Model{}}
 	c.Inspected = map[core.PodID]bool{}
-	c.Versions = map[core.Seat][]int64{}
-	c.Contexts = map[core.Seat]int64{}
-	c.Sharing = map[core.Seat]engine.Sharing{}
+	c.Versions = map[core.BackendID][]int64{}
+	c.Contexts = map[core.BackendID]int64{}
+	c.Sharing = map[core.BackendID]engine.Sharing{}
 	c.discover(states, known)
 	for name, base := range bases {
 		c.Adapters[name] = Adapter{Base: base, Pods: []core.PodID{}}
@@ -99,8 +99,8 @@ func resolve(states []state, bases map[core.ModelName]core.ModelName, known map[
 		mayServe, served := namesOf(pod.Models), engine.Index(s.server.Models)
 		for _, m := range s.server.Models {
 			if mayServe[m.Name] || mayServe[m.Base] {
-				c.Contexts[core.Seat{Pod: pod.ID, Model: m.Name}] = m.Context()
-				c.Sharing[core.Seat{Pod: pod.ID, Model: m.Name}] = s.sharing(&m)
+				c.Contexts[core.BackendID{Pod: pod.ID, Model: m.Name}] = m.Context()
+				c.Sharing[core.BackendID{Pod: pod.ID, Model: m.Name}] = s.sharing(&m)
 			}
 			base := cmp.Or(bases[m.Name], m.Base)
 			if !mayServe[m.Name] || !mayServe[base] || served.BaseOf(base) != "" {
@@ -111,7 +111,7 @@ func resolve(states []state, bases map[core.ModelName]core.ModelName, known map[
 			}
 		}
 		for name, versions := range s.server.versions {
-			c.Versions[core.Seat{Pod: pod.ID, Model: name}] = versions
+			c.Versions[core.BackendID{Pod: pod.ID, Model: name}] = versions
 		}
 		c.describe(&s.server, served, pod)
 		c.Inspected[pod.ID] = s.server.listsOwnModels()

@@ -16,7 +16,7 @@ func TestSeparateContextsAreSeenAndForgottenAtARestart(t *testing.T) {
 	f := inspected(t, n, core.Pod{OpenAI: openaiPort})
 	want := func(when string, sharing engine.Sharing) {
 		t.Helper()
-		if got := f.Catalog(nil, nil, &Catalog{}).Sharing[core.Seat{Pod: "p", Model: "m"}]; got != sharing {
+		if got := f.Catalog(nil, nil, &Catalog{}).Sharing[core.BackendID{Pod: "p", Model: "m"}]; got != sharing {
 			t.Errorf("%s: got %v, want %v", when, got, sharing)
 		}
 	}

@@ -40,10 +40,10 @@ func (f *fixture) configure(names ...core.ModelName) {
 }
 
 // wantSights runs a round on the catalog's pod.
-func (f *fixture) wantSights(t *testing.T, when, want string) {
+func (f *fixture) wantObservations(t *testing.T, when, want string) {
 	t.Helper()
-	got := map[core.ModelName]core.Sight{}
-	f.Check(t.Context(), *f.pod(), func(name core.ModelName, sight core.Sight) { got[name] = sight })
+	got := map[core.ModelName]core.ObservationKind{}
+	f.Check(t.Context(), *f.pod(), func(name core.ModelName, observed core.ObservationKind) { got[name] = observed })
 	if fmt.Sprint(got) != "map["+want+"]" {
 		t.Errorf("%s: saw %v, want %s", when, got, want)
 	}
@@ -64,16 +64,16 @@ func TestSleepingVLLMIsPaused(t *testing.T) {
 			}
 		}
 		scrape(awake)
-		f.wantSights(t, frontend+" awake", "smol:ready")
+		f.wantObservations(t, frontend+" awake", "smol:ready")
 		scrape(asleep)
-		f.wantSights(t, frontend+" asleep", "smol:paused")
+		f.wantObservations(t, frontend+" asleep", "smol:paused")
 		pod["/metrics"] = awake
-		f.wantSights(t, frontend+" woken, before the next scrape", "smol:ready")
+		f.wantObservations(t, frontend+" woken, before the next scrape", "smol:ready")
 		scrape(asleep)
 		pod["/metrics"] = "404"
-		f.wantSights(t, frontend+" restarted without metrics", "smol:ready")
+		f.wantObservations(t, frontend+" restarted without metrics", "smol:ready")
 		pod["/health"] = "503"
-		f.wantSights(t, frontend+" with a dead engine", "smol:not-ready")
+		f.wantObservations(t, frontend+" with a dead engine", "smol:not-ready")
 	}
 }
 
@@ -82,9 +82,9 @@ const sglangModels = `200 {"data":[{"id":"m","owned_by":"sglang"},{"id":"sql","o
 func TestUnreadySGLangIsPaused(t *testing.T) {
 	pod := routes{"/v1/models": sglangModels, "/ready": "503"}
 	f := inspected(t, network{openaiPort: pod}, core.Pod{OpenAI: openaiPort})
-	f.wantSights(t, "starting", "m:paused")
+	f.wantObservations(t, "starting", "m:paused")
 	pod["/ready"] = "200"
-	f.wantSights(t, "ready", "m:ready")
+	f.wantObservations(t, "ready", "m:ready")
 }
 
 func TestSGLangInfoPath(t *testing.T) {
@@ -183,13 +183,13 @@ func TestOllama(t *testing.T) {
 	}
 	pod["/v1/models"] = recorded(t, "ollama-models.json")
 	f.round(t)
-	f.wantSights(t, "discovered", "acme/tuned:latest:ready smol:135m:ready smol:latest:ready")
+	f.wantObservations(t, "discovered", "acme/tuned:latest:ready smol:135m:ready smol:latest:ready")
 	want := map[core.ModelName]core.ModelName{"smol": "smol:latest", "acme/tuned": "acme/tuned:latest"}
 	if got := spellings(f.Catalog(nil, nil, &Catalog{})); !maps.Equal(got, want) {
 		t.Errorf("synonyms %v, want %v", got, want)
 	}
 	f.configure("smol", "smol:1b")
-	f.wantSights(t, "configured", "smol:ready smol:1b:not-ready")
+	f.wantObservations(t, "configured", "smol:ready smol:1b:not-ready")
 	if got := spellings(f.Catalog(nil, nil, &Catalog{})); len(got) != 0 {
 		t.Errorf("a configured name is a synonym: %v", got)
 	}
@@ -199,7 +199,7 @@ func TestOllama(t *testing.T) {
 }
 
 func TestCanaryMayWaitForAModelToLoad(t *testing.T) {
-	for owner, want := range map[string]core.Sight{"library": 0, "vllm": core.SawTimeout} {
+	for owner, want := range map[string]core.ObservationKind{"library": 0, "vllm": core.SawTimeout} {
 		virtualtime.Test(t, func(t *testing.T) {
 			n := network{openaiPort: {"/v1/models": listOf(owner)}}
 			f := inspected(t, n, core.Pod{OpenAI: openaiPort})
@@ -219,7 +219,7 @@ func TestOverloadSaysNothingAboutHealth(t *testing.T) {
 			pod := routes{"/v1/models": listOf("vllm"), "/health": "200"}
 			f := inspected(t, network{openaiPort: pod}, core.Pod{OpenAI: openaiPort})
 			pod[path] = status
-			f.wantSights(t, path+" "+status, "m:nothing")
+			f.wantObservations(t, path+" "+status, "m:nothing")
 		}
 	}
 }
@@ -230,7 +230,7 @@ func TestLostHostTimesOutSoonerThanASlowServer(t *testing.T) {
 		f := inspected(t, n, core.Pod{OpenAI: openaiPort})
 		timesOutAfter := func(when string, want time.Duration) {
 			began := time.Now()
-			if f.wantSights(t, when, "m:timeout"); time.Since(began) != want {
+			if f.wantObservations(t, when, "m:timeout"); time.Since(began) != want {
 				t.Errorf("%s: timed out after %v, want %v", when, time.Since(began), want)
 			}
 		}
@@ -248,7 +248,7 @@ func TestEachMissingModelIsLogged(t *testing.T) {
 	f := inspected(t, network{openaiPort: {"/v1/models": listOf("vllm")}}, core.Pod{OpenAI: openaiPort})
 	f.configure("m", "one", "two")
 	for range 2 {
-		f.wantSights(t, "configured", "m:ready one:not-ready two:not-ready")
+		f.wantObservations(t, "configured", "m:ready one:not-ready two:not-ready")
 	}
 	if logs := f.logs.String(); strings.Count(logs, "does not list the model") != 2 {
 		t.Error(logs)

@@ -259,7 +259,7 @@ func (inv *Inventory) hasKServe(ctx context.Context, last *state, liveness *byte
 	case statusOf(err) != 0:
 		return true, nil
 	default:
-		return sightOf(err) != core.SawRefused || errors.Is(err, errHandshake), err
+		return observationOf(err) != core.SawRefused || errors.Is(err, errHandshake), err
 	}
 }
 
@@ -276,7 +276,7 @@ func (inv *Inventory) isOpenAICatchAll(ctx context.Context, last *state, status 
 		return true, nil
 	}
 	_, err := inv.readList(ctx, inv.client, last.pod.HTTP)
-	if sightOf(err) == core.SawTimeout {
+	if observationOf(err) == core.SawTimeout {
 		return false, err
 	}
 	return err == nil, nil
@@ -348,8 +348,8 @@ func (inv *Inventory) isSeparateModel(ctx context.Context, last *state, s *Serve
 	case known != nil && len(s.Models) > modelsPerRound:
 		return known.Base == ""
 	default:
-		sight, _, _ := inv.client.ModelReady(ctx, last.pod.HTTP, name)
-		return sight == core.SawReady
+		observed, _, _ := inv.client.ModelReady(ctx, last.pod.HTTP, name)
+		return observed == core.SawReady
 	}
 }
 
@@ -418,8 +418,8 @@ func unlessAbsent(err error) error {
 
 // requestError is a request's error with its health classification.
 type requestError struct {
-	sight core.Sight
-	err   error
+	observed core.ObservationKind
+	err      error
 }
 
 func (e *requestError) Error() string { return e.err.Error() }
@@ -435,18 +435,18 @@ func (inv *Inventory) get(ctx context.Context, at netip.AddrPort, path string) (
 
 func (inv *Inventory) getInto(ctx context.Context, c *triton.Client, at netip.AddrPort, path string, body *bytes.Buffer) error {
 	began := time.Now()
-	sight, err := c.FetchInto(ctx, at, path, "", body)
+	observed, err := c.FetchInto(ctx, at, path, "", body)
 	inv.recordResponse(at, began, err)
 	if err != nil {
-		return &requestError{sight, err}
+		return &requestError{observed, err}
 	}
 	return nil
 }
 
 // sightOf converts a request's error, which may be nil, to a health observation.
-func sightOf(err error) core.Sight {
+func observationOf(err error) core.ObservationKind {
 	if e, ok := errors.AsType[*requestError](err); ok {
-		return e.sight
+		return e.observed
 	}
 	if err != nil {
 		return core.SawNotReady
@@ -472,5 +472,5 @@ func responseStatus(err error) int {
 
 // kindOf summarizes an error without the parts that vary, such as source ports.
 func kindOf(err error) string {
-	return fmt.Sprint(sightOf(err), statusOf(err), errors.Is(err, errHandshake))
+	return fmt.Sprint(observationOf(err), statusOf(err), errors.Is(err, errHandshake))
 }

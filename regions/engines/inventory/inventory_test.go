@@ -85,15 +85,15 @@ func inspected(t *testing.T, n network, pod core.Pod) *fixture {
 func (f *fixture) pod() *core.Pod { return &f.Catalog(nil, nil, &Catalog{}).Pods[0] }
 
 // round checks the pod as if it were configured with the model m, and inspects it if that is due.
-func (f *fixture) round(t *testing.T) (sight core.Sight) {
+func (f *fixture) round(t *testing.T) (observed core.ObservationKind) {
 	pod := *f.pod()
 	pod.Models = []core.PodModel{{Name: "m"}}
-	f.Check(t.Context(), pod, func(_ core.ModelName, got core.Sight) { sight = got })
+	f.Check(t.Context(), pod, func(_ core.ModelName, got core.ObservationKind) { observed = got })
 	f.Inspect(t.Context(), pod.ID)
-	return sight
+	return observed
 }
 
-func (f *fixture) wantProbe(t *testing.T, when string, want core.Sight) {
+func (f *fixture) wantProbe(t *testing.T, when string, want core.ObservationKind) {
 	t.Helper()
 	f.entries[0].checked = time.Time{}
 	if got := f.round(t); got != want {
@@ -216,7 +216,7 @@ func TestCheckWeights(t *testing.T) {
 }
 
 func TestCanary(t *testing.T) {
-	for response, want := range map[string]core.Sight{
+	for response, want := range map[string]core.ObservationKind{
 		`200 {"choices":[{}]}`: core.SawReady, `200 {"error":"x"}`: core.SawNotReady, "500": core.SawNotReady, "429": 0, "503": 0, "529": 0, "404": 0, "501": 0,
 	} {
 		f := inspected(t, network{openaiPort: {"/v1/completions": response}}, core.Pod{OpenAI: openaiPort})

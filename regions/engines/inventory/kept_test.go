@@ -104,7 +104,7 @@ func TestOnlySecondaryPortsKeepTheirConnections(t *testing.T) {
 	main.status.Store(http.StatusOK)
 	f.entries[0].checked = time.Time{}
 	ctx, remove := context.WithCancel(t.Context())
-	if f.Check(ctx, *f.pod(), func(core.ModelName, core.Sight) {}); grpc.open.Load()+openai.open.Load() != 2 {
+	if f.Check(ctx, *f.pod(), func(core.ModelName, core.ObservationKind) {}); grpc.open.Load()+openai.open.Load() != 2 {
 		t.Error("a recovered pod keeps no connections")
 	}
 	remove()

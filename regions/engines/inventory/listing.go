@@ -39,7 +39,7 @@ func (c *Catalog) describe(server *Server, served engine.ByName, pod core.Pod) {
 			continue
 		}
 		found := listing.Model{Name: name, APIs: apis, Details: m.Details, NeedsMaxTokens: server.Engine.NeedsMaxTokens}
-		found.Contexts = []int64{c.Contexts[core.Seat{Pod: pod.ID, Model: cmp.Or(m.Base, name)}]}
+		found.Contexts = []int64{c.Contexts[core.BackendID{Pod: pod.ID, Model: cmp.Or(m.Base, name)}]}
 		if versions := server.versions[name]; versions != nil {
 			found.Versions = slices.Sorted(slices.Values(versions))
 		} else if server.KServe {

@@ -39,7 +39,7 @@ func (inv *Inventory) callAtPace(ctx context.Context, at netip.AddrPort, p pace,
 	defer cancel()
 	if p.isSlow {
 		if _, err := inv.get(within, at, engine.AbsentPath); responseStatus(err) == 0 {
-			return pace{isSlow: mayOnlyBeBusy(sightOf(err))}, err
+			return pace{isSlow: mayOnlyBeBusy(observationOf(err))}, err
 		}
 		within, cancel = context.WithTimeout(ctx, slowCallTimeout)
 		defer cancel()

@@ -20,10 +20,10 @@ type slowPod struct {
 	path  string
 	takes time.Duration
 
-	mu     sync.Mutex
-	pages  network
-	calls  int
-	sights []core.Sight // of the model m, without the inconclusive
+	mu           sync.Mutex
+	pages        network
+	calls        int
+	observations []core.ObservationKind // of the model m, without the inconclusive
 }
 
 // slowConn delays the response to the slow path.
@@ -89,11 +89,11 @@ func (p *slowPod) run(t *testing.T, pod core.Pod) {
 	all.Go(func() {
 		defer close(ended)
 		for t.Context().Err() == nil {
-			p.Check(t.Context(), *p.pod(), func(name core.ModelName, sight core.Sight) {
+			p.Check(t.Context(), *p.pod(), func(name core.ModelName, observed core.ObservationKind) {
 				p.mu.Lock()
 				defer p.mu.Unlock()
-				if name == "m" && sight != 0 {
-					p.sights = append(p.sights, sight)
+				if name == "m" && observed != 0 {
+					p.observations = append(p.observations, observed)
 				}
 			})
 			select {
@@ -106,18 +106,18 @@ func (p *slowPod) run(t *testing.T, pod core.Pod) {
 }
 
 // watch lets time pass, and returns how often each result was seen and the slow path was requested.
-func (p *slowPod) watch(d time.Duration) (sights map[core.Sight]int, calls int) {
+func (p *slowPod) watch(d time.Duration) (observations map[core.ObservationKind]int, calls int) {
 	p.mu.Lock()
-	p.sights, p.calls = nil, 0
+	p.observations, p.calls = nil, 0
 	p.mu.Unlock()
 	<-time.After(d)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	sights = map[core.Sight]int{}
-	for _, sight := range p.sights {
-		sights[sight]++
+	observations = map[core.ObservationKind]int{}
+	for _, observed := range p.observations {
+		observations[observed]++
 	}
-	return sights, p.calls
+	return observations, p.calls
 }
 
 func (p *slowPod) serve(pages network) {
@@ -161,20 +161,20 @@ func TestSlowListKeepsAPodInUse(t *testing.T) {
 				virtualtime.Test(t, func(t *testing.T) {
 					p := &slowPod{path: c.path, takes: takes, pages: c.pages("m")}
 					p.run(t, c.pod)
-					if sights, _ := p.watch(takes + 15*time.Second); sights[core.SawReady] == 0 || sights[core.SawTimeout] > 1 {
-						t.Fatalf("at first, saw %v", sights)
+					if observations, _ := p.watch(takes + 15*time.Second); observations[core.SawReady] == 0 || observations[core.SawTimeout] > 1 {
+						t.Fatalf("at first, saw %v", observations)
 					}
 					const span = 4 * time.Minute
-					sights, calls := p.watch(span)
-					if len(sights) != 1 || sights[core.SawReady] < int(span/time.Second) {
-						t.Errorf("saw %v", sights)
+					observations, calls := p.watch(span)
+					if len(observations) != 1 || observations[core.SawReady] < int(span/time.Second) {
+						t.Errorf("saw %v", observations)
 					}
 					if most := 2 + int(span/min(restFactor*takes, maxRest)); calls > most {
 						t.Errorf("%d slow calls, want at most %d", calls, most)
 					}
 					p.serve(network{httpPort: nil, openaiPort: nil})
-					if sights, _ := p.watch(6 * time.Second); sights[core.SawTimeout] < 2 {
-						t.Errorf("hung, saw %v", sights)
+					if observations, _ := p.watch(6 * time.Second); observations[core.SawTimeout] < 2 {
+						t.Errorf("hung, saw %v", observations)
 					}
 					p.serve(c.pages("other"))
 					p.watch(maxRest + 2*takes + 15*time.Second)
@@ -190,14 +190,14 @@ func TestRestartedPodWaitsForItsSlowList(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		p := &slowPod{path: engine.ModelsPath, takes: 4 * time.Second, pages: network{httpPort: {engine.ModelsPath: listOf("llamacpp"), "/health": "200"}}}
 		p.run(t, core.Pod{HTTP: httpPort})
-		if sights, _ := p.watch(20 * time.Second); sights[core.SawReady] == 0 {
-			t.Fatalf("saw %v", sights)
+		if observations, _ := p.watch(20 * time.Second); observations[core.SawReady] == 0 {
+			t.Fatalf("saw %v", observations)
 		}
 		p.serve(network{})
 		p.watch(time.Second)
 		p.serve(network{httpPort: {engine.ModelsPath: strings.Replace(listOf("llamacpp"), `"m"`, `"other"`, 1), "/health": "200"}})
-		if sights, _ := p.watch(20 * time.Second); sights[core.SawReady] > 0 {
-			t.Errorf("for the old model, saw %v", sights)
+		if observations, _ := p.watch(20 * time.Second); observations[core.SawReady] > 0 {
+			t.Errorf("for the old model, saw %v", observations)
 		}
 		p.wantModels(t, "restarted", "[{other 0}] map[]")
 	})
@@ -208,8 +208,8 @@ func TestSlowDescriptionKeepsAPodInUse(t *testing.T) {
 		p := &slowPod{path: "/props", takes: time.Minute, pages: network{httpPort: {engine.ModelsPath: listOf("llamacpp"), "/health": "200", "/props": "200 {}"}}}
 		p.run(t, core.Pod{OpenAI: httpPort})
 		p.watch(15 * time.Second)
-		if sights, _ := p.watch(time.Minute); len(sights) != 1 || sights[core.SawReady] == 0 {
-			t.Errorf("saw %v", sights)
+		if observations, _ := p.watch(time.Minute); len(observations) != 1 || observations[core.SawReady] == 0 {
+			t.Errorf("saw %v", observations)
 		}
 	})
 }

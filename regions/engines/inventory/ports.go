@@ -43,7 +43,7 @@ func (inv *Inventory) portsAreDue(e *entry) bool {
 }
 
 // checkPorts checks a pod's secondary ports.
-func (inv *Inventory) checkPorts(ctx context.Context, e *entry, pod core.Pod) core.Sight {
+func (inv *Inventory) checkPorts(ctx context.Context, e *entry, pod core.Pod) core.ObservationKind {
 	s := inv.snapshot(e)
 	for _, f := range [...]core.Frontend{core.GRPC, core.OpenAI} {
 		if !pod.At(f).IsValid() || pod.At(f) == pod.Addr() || s.ports[f] == portUnused {
@@ -54,7 +54,7 @@ func (inv *Inventory) checkPorts(ctx context.Context, e *entry, pod core.Pod) co
 			return 0
 		}
 		if inv.recordPort(e, f, err) == portWorked && err != nil {
-			return sightOf(err)
+			return observationOf(err)
 		}
 		if ctx.Err() != nil {
 			return core.SawReady // a port that never worked timed out; the next probe skips it
@@ -134,7 +134,7 @@ func (inv *Inventory) pingGRPC(ctx context.Context, at netip.AddrPort) error {
 	const frameType = 3 // offset in a frame header
 	conn, err := inv.Dial(ctx, "tcp", at.String())
 	if err != nil {
-		return &requestError{transportSight(ctx, err, core.SawRefused), err}
+		return &requestError{transportObservation(ctx, err, core.SawRefused), err}
 	}
 	defer func() { _ = conn.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
@@ -143,7 +143,7 @@ func (inv *Inventory) pingGRPC(ctx context.Context, at netip.AddrPort) error {
 		_, err = io.ReadFull(conn, header[:])
 	}
 	if err != nil {
-		return &requestError{transportSight(ctx, err, core.SawClosed), err}
+		return &requestError{transportObservation(ctx, err, core.SawClosed), err}
 	}
 	if header[frameType] != grpcunary.EmptySettings[frameType] {
 		return fmt.Errorf("%s does not speak HTTP/2", core.PlainAddr(at))
@@ -153,7 +153,7 @@ func (inv *Inventory) pingGRPC(ctx context.Context, at netip.AddrPort) error {
 
 // transportSight converts the error of a network operation to a health observation. It returns
 // failed for any error other than a timeout, a cancellation or a lack of local resources.
-func transportSight(ctx context.Context, err error, failed core.Sight) core.Sight {
+func transportObservation(ctx context.Context, err error, failed core.ObservationKind) core.ObservationKind {
 	switch {
 	case errors.Is(ctx.Err(), context.Canceled), link.Scarce(err):
 		return 0

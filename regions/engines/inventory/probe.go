@@ -26,8 +26,8 @@ func (inv *Inventory) Probe(ctx context.Context, p backends.Probe) (body []byte,
 		contentType, request := p.Request()
 		body, err = inv.client.Post(ctx, pod.OpenAI, s.server.Engine.PathOf(p.Path), contentType, request)
 	case pod.HTTP.IsValid():
-		var sight core.Sight
-		if sight, err = inv.Canary(ctx, pod, core.ModelName(p.Model), backends.Prompt); sight == 0 {
+		var observed core.ObservationKind
+		if observed, err = inv.Canary(ctx, pod, core.ModelName(p.Model), backends.Prompt); observed == 0 {
 			return nil, backends.Reply{Untested: fmt.Sprintf("the model was not run (%v)", err)}
 		}
 	default:

@@ -157,11 +157,11 @@ func (inv *Inventory) CheckWeights(ctx context.Context, at netip.AddrPort, model
 
 // Canary makes a pod generate one token. Its results are those of [triton.Client.Canary]. A canary that could
 // harm the pod is not sent, and is inconclusive.
-func (inv *Inventory) Canary(ctx context.Context, pod core.Pod, model core.ModelName, text string) (core.Sight, error) {
+func (inv *Inventory) Canary(ctx context.Context, pod core.Pod, model core.ModelName, text string) (core.ObservationKind, error) {
 	s := inv.find(pod.ID)
 	if pod.HTTP.IsValid() {
-		sight, _, err := inv.client.Canary(ctx, pod.HTTP, s.kserveName(model), text)
-		return sight, err
+		observed, _, err := inv.client.Canary(ctx, pod.HTTP, s.kserveName(model), text)
+		return observed, err
 	}
 	if err := s.canaryHarm(inv.requests(pod.ID)); err != nil {
 		return 0, err
@@ -170,16 +170,16 @@ func (inv *Inventory) Canary(ctx context.Context, pod core.Pod, model core.Model
 	if err != nil {
 		return 0, err
 	}
-	body, sight, err := inv.client.Fetch(ctx, pod.OpenAI, s.server.Engine.PathOf("/v1/completions"), string(request))
+	body, observed, err := inv.client.Fetch(ctx, pod.OpenAI, s.server.Engine.PathOf("/v1/completions"), string(request))
 	switch status := statusOf(err); {
 	case status != 0 && status < 500, status == http.StatusNotImplemented:
 		return 0, err // the model does not generate text, or the server limits its rate
 	case status == http.StatusServiceUnavailable, status == engine.StatusOverloaded:
 		return 0, err // the server is full; if it is down, its health checks tell
-	case sight == core.SawTimeout && s.server.Engine.LoadsOnDemand:
+	case observed == core.SawTimeout && s.server.Engine.LoadsOnDemand:
 		return 0, err
 	case err != nil:
-		return sight, err
+		return observed, err
 	}
 	var response struct {
 		Choices []json.RawMessage `json:"choices"`

@@ -43,10 +43,10 @@ type readiness struct {
 	inv    *Inventory
 	e      *entry
 	at     netip.AddrPort
-	report func(core.ModelName, core.Sight)
+	report func(core.ModelName, core.ObservationKind)
 	// isCrowded means that the pod has too many models to ask about each while it does not respond.
 	isCrowded bool
-	down      core.Sight // how such a pod has failed to respond, or 0
+	down      core.ObservationKind // how such a pod has failed to respond, or 0
 
 	mu             sync.Mutex
 	passed, failed []core.ModelName
@@ -54,7 +54,7 @@ type readiness struct {
 
 // checkKServe reports the models that are not ready, and returns the others. Ready models take turns to be asked about,
 // but if one of them fails, all are.
-func (inv *Inventory) checkKServe(ctx context.Context, e *entry, pod core.Pod, report func(core.ModelName, core.Sight)) []core.ModelName {
+func (inv *Inventory) checkKServe(ctx context.Context, e *entry, pod core.Pod, report func(core.ModelName, core.ObservationKind)) []core.ModelName {
 	inv.mu.RLock()
 	last, index := e.turns, e.server.index
 	inv.mu.RUnlock()
@@ -75,13 +75,13 @@ func (inv *Inventory) checkKServe(ctx context.Context, e *entry, pod core.Pod, r
 }
 
 // record notes a model's result, and reports it unless the model is ready.
-func (r *readiness) record(name core.ModelName, sight core.Sight) {
-	if sight != core.SawReady {
-		r.report(name, sight)
+func (r *readiness) record(name core.ModelName, observed core.ObservationKind) {
+	if observed != core.SawReady {
+		r.report(name, observed)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if sight == core.SawReady {
+	if observed == core.SawReady {
 		r.passed = append(r.passed, name)
 	} else {
 		r.failed = append(r.failed, name)
@@ -116,12 +116,12 @@ func (r *readiness) ask(ctx context.Context, names []core.ModelName) (postponed 
 }
 
 // askWithLiveness is askSeparately. It returns the way in which the server as a whole fails to respond, or 0.
-func (r *readiness) askWithLiveness(ctx context.Context, names []core.ModelName) (down core.Sight) {
+func (r *readiness) askWithLiveness(ctx context.Context, names []core.ModelName) (down core.ObservationKind) {
 	var live sync.WaitGroup
 	live.Go(func() {
-		down = r.inv.within(ctx, r.at, r.inv.timeouts.Reach, func(ctx context.Context) core.Sight {
-			_, sight, _ := r.inv.client.Fetch(ctx, r.at, livePath, "")
-			return sight
+		down = r.inv.within(ctx, r.at, r.inv.timeouts.Reach, func(ctx context.Context) core.ObservationKind {
+			_, observed, _ := r.inv.client.Fetch(ctx, r.at, livePath, "")
+			return observed
 		})
 	})
 	passed := len(r.passed)
@@ -147,14 +147,14 @@ func (r *readiness) askSeparately(ctx context.Context, names []core.ModelName) {
 }
 
 // askAbout asks whether a model is ready, on a new connection.
-func (r *readiness) askAbout(ctx context.Context, name core.ModelName) core.Sight {
+func (r *readiness) askAbout(ctx context.Context, name core.ModelName) core.ObservationKind {
 	name = r.kserveName(name)
-	return r.inv.within(ctx, r.at, r.inv.timeouts.Reach, func(ctx context.Context) core.Sight {
-		sight, _, err := r.inv.client.ModelReady(ctx, r.at, name)
+	return r.inv.within(ctx, r.at, r.inv.timeouts.Reach, func(ctx context.Context) core.ObservationKind {
+		observed, _, err := r.inv.client.ModelReady(ctx, r.at, name)
 		if err == nil || deniesAccess(statusOf(err)) || errors.Is(err, errHandshake) {
 			r.inv.report(r.e, "access", err)
 		}
-		return sight
+		return observed
 	})
 }
 

@@ -160,8 +160,8 @@ func TestHarmfulCanaryIsNotSent(t *testing.T) {
 		f := inspected(t, network{openaiPort: pages}, core.Pod{OpenAI: openaiPort})
 		f.requests = c.requests
 		paths := f.pathsDuring(func() {
-			if sight, err := f.Canary(t.Context(), *f.pod(), "m", "hi"); !errors.Is(err, c.want) || (sight == 0) != (c.want != nil) {
-				t.Errorf("%+v: saw %v, %v", c, sight, err)
+			if observed, err := f.Canary(t.Context(), *f.pod(), "m", "hi"); !errors.Is(err, c.want) || (observed == 0) != (c.want != nil) {
+				t.Errorf("%+v: saw %v, %v", c, observed, err)
 			}
 		})
 		if sent := len(paths) > 0; sent != (c.want == nil) {

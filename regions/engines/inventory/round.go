@@ -33,7 +33,7 @@ type Timeouts struct {
 // known. Zero means inconclusive. Only a KServe port is asked about each model; all else is checked once.
 //
 // Every round opens new connections to the pod's main port, because a draining server keeps answering on old ones.
-func (inv *Inventory) Check(ctx context.Context, pod core.Pod, report func(core.ModelName, core.Sight)) {
+func (inv *Inventory) Check(ctx context.Context, pod core.Pod, report func(core.ModelName, core.ObservationKind)) {
 	e := inv.entry(pod.ID)
 	if e == nil {
 		return
@@ -52,17 +52,17 @@ func (inv *Inventory) Check(ctx context.Context, pod core.Pod, report func(core.
 	if pod.HTTP.IsValid() {
 		e.kept.open(ctx)
 	}
-	sight := core.SawReady
+	observed := core.SawReady
 	if inv.portsAreDue(e) {
-		sight = inv.within(ctx, pod.Addr(), inv.timeouts.Answer, func(ctx context.Context) core.Sight { return inv.checkPorts(ctx, e, pod) })
+		observed = inv.within(ctx, pod.Addr(), inv.timeouts.Answer, func(ctx context.Context) core.ObservationKind { return inv.checkPorts(ctx, e, pod) })
 	}
 	for _, name := range passed {
-		report(name, sight)
+		report(name, observed)
 	}
 }
 
 // Presume reports the results that a pod's last findings suggest, and sends it nothing.
-func (inv *Inventory) Presume(pod core.Pod, report func(core.ModelName, core.Sight)) {
+func (inv *Inventory) Presume(pod core.Pod, report func(core.ModelName, core.ObservationKind)) {
 	s := inv.find(pod.ID)
 	if !s.server.identified() {
 		return
@@ -78,7 +78,7 @@ func (inv *Inventory) Presume(pod core.Pod, report func(core.ModelName, core.Sig
 }
 
 // within runs a check of the pod at an address under a timeout, once fewer than maxChecks others are running.
-func (inv *Inventory) within(ctx context.Context, at netip.AddrPort, timeout time.Duration, check func(context.Context) core.Sight) core.Sight {
+func (inv *Inventory) within(ctx context.Context, at netip.AddrPort, timeout time.Duration, check func(context.Context) core.ObservationKind) core.ObservationKind {
 	select {
 	case <-ctx.Done():
 		return 0
@@ -87,11 +87,11 @@ func (inv *Inventory) within(ctx context.Context, at netip.AddrPort, timeout tim
 	defer func() { <-inv.checking }()
 	ctx, cancel := probetimeout.WithTimeout(ctx, inv.stretch(at, timeout, requestsPerCheck))
 	defer cancel()
-	sight := check(ctx)
-	if sight == 0 && probetimeout.Expired(ctx) {
+	observed := check(ctx)
+	if observed == 0 && probetimeout.Expired(ctx) {
 		return core.SawTimeout
 	}
-	return sight
+	return observed
 }
 
 // kserveName returns the model name to use on the KServe port: the base model for an adapter, and
@@ -103,10 +103,10 @@ func (s *state) kserveName(name core.ModelName) core.ModelName {
 // checkOpenAI checks that a pod without KServe is healthy and lists its models. It reports the models that fail, and
 // returns the others. It reads the list in every round in which that is harmless and quick, because some engines answer
 // a request for any model name, so a request sent to the wrong model would not fail.
-func (inv *Inventory) checkOpenAI(ctx context.Context, e *entry, pod core.Pod, report func(core.ModelName, core.Sight)) (passed []core.ModelName) {
-	health := inv.within(ctx, pod.OpenAI, inv.timeouts.Answer, func(ctx context.Context) core.Sight {
-		if sight, conclusive := inv.checkWithoutList(ctx, e, pod); conclusive {
-			return sight
+func (inv *Inventory) checkOpenAI(ctx context.Context, e *entry, pod core.Pod, report func(core.ModelName, core.ObservationKind)) (passed []core.ModelName) {
+	health := inv.within(ctx, pod.OpenAI, inv.timeouts.Answer, func(ctx context.Context) core.ObservationKind {
+		if observed, conclusive := inv.checkWithoutList(ctx, e, pod); conclusive {
+			return observed
 		}
 		list, err := inv.readList(ctx, inv.reacher, pod.OpenAI)
 		if lacksList(err) && inv.findsListElsewhere(ctx, e) {
@@ -147,15 +147,15 @@ func (inv *Inventory) checkOpenAI(ctx context.Context, e *entry, pod core.Pod, r
 }
 
 // checkWithoutList checks a pod whose list is not due, or is slow. It is not conclusive for any other.
-func (inv *Inventory) checkWithoutList(ctx context.Context, e *entry, pod core.Pod) (_ core.Sight, conclusive bool) {
+func (inv *Inventory) checkWithoutList(ctx context.Context, e *entry, pod core.Pod) (_ core.ObservationKind, conclusive bool) {
 	s := inv.snapshot(e)
 	isDue := s.listIsDue(time.Now(), inv.requests(pod.ID))
 	if isDue && !s.listPace.isSlow {
 		return 0, false
 	}
-	switch sight, conclusive := inv.checkResponds(ctx, e, pod.OpenAI); {
-	case !isDue, !conclusive, sight != core.SawReady:
-		return sight, conclusive
+	switch observed, conclusive := inv.checkResponds(ctx, e, pod.OpenAI); {
+	case !isDue, !conclusive, observed != core.SawReady:
+		return observed, conclusive
 	case s.listIsFresh:
 		return inv.checkEngine(ctx, e, pod), true
 	default: // it may have restarted with other models
@@ -166,19 +166,21 @@ func (inv *Inventory) checkWithoutList(ctx context.Context, e *entry, pod core.P
 
 // checkResponds checks that a server responds, without involving its engine. A 5xx status is not conclusive: it comes
 // from a proxy whose server is down, or is how the server treats unknown paths.
-func (inv *Inventory) checkResponds(ctx context.Context, e *entry, at netip.AddrPort) (_ core.Sight, conclusive bool) {
-	_, sight, err := inv.reacher.Fetch(ctx, at, engine.AbsentPath, "")
+func (inv *Inventory) checkResponds(ctx context.Context, e *entry, at netip.AddrPort) (_ core.ObservationKind, conclusive bool) {
+	_, observed, err := inv.reacher.Fetch(ctx, at, engine.AbsentPath, "")
 	if status := responseStatus(err); status != 0 {
 		return core.SawReady, status < 500
 	}
 	inv.mu.Lock()
 	defer inv.mu.Unlock()
-	e.listIsFresh = e.listIsFresh && mayOnlyBeBusy(sight)
-	return sight, true
+	e.listIsFresh = e.listIsFresh && mayOnlyBeBusy(observed)
+	return observed, true
 }
 
 // mayOnlyBeBusy reports whether a failed check leaves open that the same server is still running.
-func mayOnlyBeBusy(sight core.Sight) bool { return sight == core.SawTimeout || sight == 0 }
+func mayOnlyBeBusy(observed core.ObservationKind) bool {
+	return observed == core.SawTimeout || observed == 0
+}
 
 // isTooFullToList reports whether a request for the model list has failed only because the engine is full.
 func (s *state) isTooFullToList(err error) bool {
@@ -241,7 +243,7 @@ func (inv *Inventory) findsListElsewhere(ctx context.Context, e *entry) bool {
 }
 
 // checkEngine checks whether a pod's engine can serve, in the way that its row in the engine table describes.
-func (inv *Inventory) checkEngine(ctx context.Context, e *entry, pod core.Pod) core.Sight {
+func (inv *Inventory) checkEngine(ctx context.Context, e *entry, pod core.Pod) core.ObservationKind {
 	s := inv.identify(ctx, e)
 	if !s.server.identified() {
 		return 0
@@ -274,11 +276,11 @@ func (inv *Inventory) checkEngine(ctx context.Context, e *entry, pod core.Pod) c
 }
 
 // healthOf is sightOf for a health check. A pod that is too loaded for the check has said nothing about its health.
-func healthOf(err error) core.Sight {
+func healthOf(err error) core.ObservationKind {
 	if status := statusOf(err); status == http.StatusTooManyRequests || status == engine.StatusOverloaded {
 		return 0
 	}
-	return sightOf(err)
+	return observationOf(err)
 }
 
 // reach is [Inventory.Dial] with the timeout for the first connection of a round, so that a lost host is detected

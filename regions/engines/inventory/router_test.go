@@ -66,7 +66,7 @@ func TestDynamo(t *testing.T) {
 	}
 	f.configure("llama")
 	pages["/v1/models"], pages["/health"] = recorded(t, "dynamo-models-empty.json"), recorded(t, "dynamo-health-empty.json")
-	f.wantSights(t, "without workers", "llama:not-ready")
+	f.wantObservations(t, "without workers", "llama:not-ready")
 	f.Inspect(t.Context(), "p")
 	f.wantEngine(t, engine.Dynamo)
 }
@@ -88,9 +88,9 @@ func TestListingRouters(t *testing.T) {
 		if w := f.surveyed(t)[model]; w.Count != 1 || len(w.IDs) != 2 || !strings.HasPrefix(w.IDs[0], "192.0.2.1 http://127.0.0.1:") {
 			t.Errorf("%s: got %+v", name, w)
 		}
-		f.wantSights(t, name, string(model)+":ready")
+		f.wantObservations(t, name, string(model)+":ready")
 		pages["/v1/models"] = "502"
-		f.wantSights(t, name+" asks a dead worker for the list", string(model)+":ready")
+		f.wantObservations(t, name+" asks a dead worker for the list", string(model)+":ready")
 
 		pages["/v1/models"], pages["/workers"] = recorded(t, list), "401"
 		if w := f.surveyed(t)[model]; w.Count != 1 {
@@ -98,7 +98,7 @@ func TestListingRouters(t *testing.T) {
 		}
 		pages["/readiness"] = strings.Replace(recorded(t, name+"-readiness-none.json"), "200", "503", 1)
 		pages["/workers"] = recorded(t, name+"-workers-none.json")
-		f.wantSights(t, name+" without workers", string(model)+":not-ready")
+		f.wantObservations(t, name+" without workers", string(model)+":not-ready")
 		inspected(t, network{openaiPort: pages}, core.Pod{OpenAI: openaiPort}).wantEngine(t, name)
 	}
 }
@@ -129,7 +129,7 @@ func TestLLMD(t *testing.T) {
 
 	n[pickerPort]["/metrics"] = pickerPage(0, 0)
 	f.surveyed(t)
-	f.wantSights(t, "without workers", "m:not-ready")
+	f.wantObservations(t, "without workers", "m:not-ready")
 	delete(n, pickerPort)
 	f.surveyed(t)
 	f.Refresh("p")

@@ -97,13 +97,13 @@ func (s *state) underServedName() state {
 }
 
 // underOwnName converts a pod of the catalog, and the receiver of its results, for a round of checks.
-func underOwnName(pod core.Pod, report func(core.ModelName, core.Sight)) (core.Pod, func(core.ModelName, core.Sight)) {
+func underOwnName(pod core.Pod, report func(core.ModelName, core.ObservationKind)) (core.Pod, func(core.ModelName, core.ObservationKind)) {
 	served := pod.ServeAs
 	if served == "" || len(pod.Models) == 0 {
 		return pod, report
 	}
 	pod.Models = []core.PodModel{{Name: pod.OwnName}}
-	return pod, func(_ core.ModelName, sight core.Sight) { report(served, sight) }
+	return pod, func(_ core.ModelName, observed core.ObservationKind) { report(served, observed) }
 }
 
 // withServedKey returns byName, or a copy that has the renamed model under its served name.

@@ -54,7 +54,7 @@ func TestNIMIsReadAsItsEngine(t *testing.T) {
 		}
 		pod["/v1/metrics"] = c.gauges
 		f.wantLoad(t, "m", 3, 2)
-		f.wantSights(t, c.want, "m:ready")
+		f.wantObservations(t, c.want, "m:ready")
 		f.wantModels(t, c.want, "[{m 0}] map[]")
 	}
 }
@@ -73,14 +73,14 @@ func TestKServeGenerativeServer(t *testing.T) {
 	}
 	for _, spec := range []core.Pod{{HTTP: httpPort}, {OpenAI: httpPort, Engine: engine.KServe}} {
 		f := inspected(t, network{httpPort: pod}, spec)
-		f.wantSights(t, "generative", "m:ready")
+		f.wantObservations(t, "generative", "m:ready")
 		f.wantLoad(t, "m", 3, 2) // on vLLM
 		r := &http.Request{URL: &url.URL{Host: f.pod().OpenAI.String(), Path: "/v1/chat/completions"}}
 		if f.Prepare(r); r.URL.Path != "/openai/v1/chat/completions" {
 			t.Errorf("a chat goes to %s", r.URL.Path)
 		}
-		if sight, err := f.Canary(t.Context(), *f.pod(), "m", "hi"); sight != core.SawReady {
-			t.Errorf("the canary saw %v: %v", sight, err)
+		if observed, err := f.Canary(t.Context(), *f.pod(), "m", "hi"); observed != core.SawReady {
+			t.Errorf("the canary saw %v: %v", observed, err)
 		}
 	}
 	pod["/v2/models/m"] = "200 {}"
@@ -98,7 +98,7 @@ func TestStatedEngineReplacesDetection(t *testing.T) {
 		t.Errorf("found %+v", s)
 	}
 	f.wantModels(t, "stated", "[{m 0}] map[m:sql:{m [p]}]")
-	f.wantSights(t, "stated", "m:ready")
+	f.wantObservations(t, "stated", "m:ready")
 }
 
 func TestWrongAddressOrEngineHasARemedy(t *testing.T) {
@@ -146,7 +146,7 @@ func TestWorkerWithoutAPIServesNothing(t *testing.T) {
 			pod[path] = "400"
 			<-time.After(inspectEvery)
 			f.round(t)
-			f.wantSights(t, "with "+path, "m:ready")
+			f.wantObservations(t, "with "+path, "m:ready")
 		})
 	}
 }
@@ -176,7 +176,7 @@ func TestServeAs(t *testing.T) {
 			}
 			continue
 		}
-		if f.wantSights(t, name, "llama:ready"); f.pod().OwnName != c.own {
+		if f.wantObservations(t, name, "llama:ready"); f.pod().OwnName != c.own {
 			t.Errorf("%s: requests would name %q", name, f.pod().OwnName)
 		}
 		f.configure("llama", "mistral", "ensemble")
@@ -200,7 +200,7 @@ func TestInfinityIsServedWithAndWithoutItsPrefix(t *testing.T) {
 				f.round(t)
 			}
 			f.wantEngine(t, engine.Infinity)
-			f.wantSights(t, "below "+prefix, "m:ready")
+			f.wantObservations(t, "below "+prefix, "m:ready")
 			for path, want := range map[string]string{"/v1/embeddings": prefix + "/embeddings", "/rerank": "/rerank"} {
 				r := &http.Request{URL: &url.URL{Host: f.pod().OpenAI.String(), Path: path}}
 				if f.Prepare(r); r.URL.Path != want {

@@ -115,23 +115,23 @@ func (p *crowdedPod) start(t *testing.T) *crowdedPod {
 }
 
 // run runs rounds 500 ms apart, and counts the results of the last. The counters then cover all of them.
-func (p *crowdedPod) run(rounds int) map[core.Sight]int {
+func (p *crowdedPod) run(rounds int) map[core.ObservationKind]int {
 	var mu sync.Mutex
-	sights := map[core.Sight]int{}
+	observations := map[core.ObservationKind]int{}
 	p.dials, p.requests, p.indexReadings = 0, 0, 0
 	pod := *p.pod()
 	for range rounds {
 		<-time.After(500 * time.Millisecond)
-		clear(sights)
-		p.Check(p.t.Context(), pod, func(_ core.ModelName, sight core.Sight) {
+		clear(observations)
+		p.Check(p.t.Context(), pod, func(_ core.ModelName, observed core.ObservationKind) {
 			mu.Lock()
 			defer mu.Unlock()
-			sights[sight]++
+			observations[observed]++
 		})
 		p.Inspect(p.t.Context(), "p")
 		synctest.Wait()
 	}
-	return sights
+	return observations
 }
 
 func (p *crowdedPod) wantReady(rounds int, when string, want int) {
@@ -149,7 +149,7 @@ const (
 func TestManyModelsCostFewConnections(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		p := new(crowdedPod).start(t)
-		if got := p.Catalog(nil, nil, &Catalog{}).Versions[core.Seat{Pod: "p", Model: "m199"}]; fmt.Sprint(got) != "[3]" {
+		if got := p.Catalog(nil, nil, &Catalog{}).Versions[core.BackendID{Pod: "p", Model: "m199"}]; fmt.Sprint(got) != "[3]" {
 			t.Errorf("versions %v, want that of the index", got)
 		}
 		for i := 20; i < manyModels; i++ {
@@ -189,7 +189,7 @@ func TestManyModelsTakeTurns(t *testing.T) {
 func TestManyModelsFailTogether(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		p := new(crowdedPod).start(t)
-		for want, fault := range map[core.Sight]*bool{core.SawRefused: &p.dead, core.SawTimeout: &p.hung} {
+		for want, fault := range map[core.ObservationKind]*bool{core.SawRefused: &p.dead, core.SawTimeout: &p.hung} {
 			*fault = true
 			for range 2 {
 				if got := p.run(1); got[want] != manyModels || p.dials > maxSeparateAfterShared+4 {

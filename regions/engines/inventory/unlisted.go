@@ -105,8 +105,8 @@ func (inv *Inventory) findAPI(ctx context.Context, at netip.AddrPort, s Server) 
 		paths = slices.Concat(paths, inv.ExtraPaths())
 	}
 	for _, path := range paths {
-		_, sight, err := inv.client.Fetch(ctx, at, path, "[]")
-		if mayOnlyBeBusy(sight) {
+		_, observed, err := inv.client.Fetch(ctx, at, path, "[]")
+		if mayOnlyBeBusy(observed) {
 			return Server{}, err
 		}
 		if responseStatus(err) != http.StatusNotFound { // a server may also fail on that request
@@ -119,7 +119,7 @@ func (inv *Inventory) findAPI(ctx context.Context, at netip.AddrPort, s Server) 
 
 // recordSignOfLife returns the health that a request for a pod's sign of life has shown. After a failure, every round
 // asks again, unless the pod may only be busy: the health check of Text Embeddings Inference waits for the running batch.
-func (inv *Inventory) recordSignOfLife(e *entry, err error) core.Sight {
+func (inv *Inventory) recordSignOfLife(e *entry, err error) core.ObservationKind {
 	if showsLife(responseStatus(err)) {
 		return core.SawReady
 	}

@@ -35,17 +35,17 @@ var queueErrors = []string{"Exceeds maximum queue size", "Request timeout expire
 // The model's inputs determine the request format. A max_tokens input indicates a TensorRT-LLM
 // ensemble, and sampling_param_max_tokens indicates TensorRT-LLM's LLM API. A model with neither is
 // treated as vLLM.
-func (c *Client) Canary(ctx context.Context, at netip.AddrPort, model core.ModelName, text string) (core.Sight, time.Duration, error) {
+func (c *Client) Canary(ctx context.Context, at netip.AddrPort, model core.ModelName, text string) (core.ObservationKind, time.Duration, error) {
 	began := time.Now()
-	sight, err := c.canary(ctx, at, "/v2/models/"+url.PathEscape(string(model)), text)
+	observed, err := c.canary(ctx, at, "/v2/models/"+url.PathEscape(string(model)), text)
 	took := time.Since(began)
 	if err != nil {
-		return sight, took, fmt.Errorf("canary probe of pod %s, model %q: %w", core.PlainAddr(at), string(model), err)
+		return observed, took, fmt.Errorf("canary probe of pod %s, model %q: %w", core.PlainAddr(at), string(model), err)
 	}
-	return sight, took, nil
+	return observed, took, nil
 }
 
-func (c *Client) canary(ctx context.Context, at netip.AddrPort, path, text string) (core.Sight, error) {
+func (c *Client) canary(ctx context.Context, at netip.AddrPort, path, text string) (core.ObservationKind, error) {
 	meta, err := c.metadata(ctx, at, path)
 	if err != nil {
 		// An error status from the metadata request is inconclusive; the readiness
@@ -64,7 +64,7 @@ func (c *Client) canary(ctx context.Context, at netip.AddrPort, path, text strin
 }
 
 // classifyCanary converts a canary response to a health observation.
-func classifyCanary(got response) (core.Sight, error) {
+func classifyCanary(got response) (core.ObservationKind, error) {
 	var decoded struct {
 		Error *string `json:"error"`
 	}

@@ -31,7 +31,7 @@ func TestCanary(t *testing.T) {
 		name, about, asked string
 		status             int
 		answer             string
-		want               core.Sight
+		want               core.ObservationKind
 		err                string
 	}{
 		{"vLLM generates", vllm, askVLLM, 200, `{"text_output":"hi"}`, core.SawReady, ""},
@@ -86,7 +86,7 @@ func TestCanaryOfASimulatedPod(t *testing.T) {
 		}
 		t.Cleanup(pod.Close)
 		c, at := triton.New(triton.DefaultOptions()), netip.MustParseAddrPort(pod.Addr())
-		sees := func(what string, want core.Sight, within time.Duration) {
+		sees := func(what string, want core.ObservationKind, within time.Duration) {
 			t.Helper()
 			ctx, cancel := context.WithTimeout(t.Context(), within)
 			defer cancel()
@@ -97,7 +97,7 @@ func TestCanaryOfASimulatedPod(t *testing.T) {
 		sees("well", core.SawReady, patience)
 		for _, how := range []struct {
 			dead   tritontest.Zombie
-			want   core.Sight
+			want   core.ObservationKind
 			within time.Duration
 		}{{tritontest.Failing, 0, patience}, {tritontest.Hanging, core.SawTimeout, 50 * time.Millisecond}} {
 			pod.Zombie("llama", how.dead)
@@ -130,14 +130,14 @@ func FuzzCanary(f *testing.F) {
 			}
 			return dialCanned(said)(ctx, network, addr)
 		}
-		sight, _, err := triton.New(o).Canary(t.Context(), netip.MustParseAddrPort("192.0.2.1:8000"), "llama", "hello")
+		observed, _, err := triton.New(o).Canary(t.Context(), netip.MustParseAddrPort("192.0.2.1:8000"), "llama", "hello")
 		switch {
-		case (sight == core.SawReady) != (err == nil):
-			t.Fatalf("saw %v with error %v", sight, err)
-		case sight == core.SawReady && !strings.HasPrefix(said, "HTTP/"):
+		case (observed == core.SawReady) != (err == nil):
+			t.Fatalf("saw %v with error %v", observed, err)
+		case observed == core.SawReady && !strings.HasPrefix(said, "HTTP/"):
 			t.Fatalf("well by %q", said)
-		case said == "" && sight != core.SawClosed:
-			t.Fatalf("no response, but saw %v", sight)
+		case said == "" && observed != core.SawClosed:
+			t.Fatalf("no response, but saw %v", observed)
 		}
 	})
 }

@@ -75,39 +75,39 @@ func New(o Options) *Client {
 //     [Options.Timeout].
 //   - zero: inconclusive, because ctx was canceled or this machine ran out of
 //     file descriptors, ports or memory.
-func (c *Client) ModelReady(ctx context.Context, at netip.AddrPort, model core.ModelName) (core.Sight, time.Duration, error) {
-	sight, took, err := c.ready(ctx, at, "/v2/models/"+url.PathEscape(string(model))+"/ready")
+func (c *Client) ModelReady(ctx context.Context, at netip.AddrPort, model core.ModelName) (core.ObservationKind, time.Duration, error) {
+	observed, took, err := c.ready(ctx, at, "/v2/models/"+url.PathEscape(string(model))+"/ready")
 	if err != nil {
-		return sight, took, fmt.Errorf("check readiness of pod %s, model %q: %w", core.PlainAddr(at), string(model), err)
+		return observed, took, fmt.Errorf("check readiness of pod %s, model %q: %w", core.PlainAddr(at), string(model), err)
 	}
-	return sight, took, nil
+	return observed, took, nil
 }
 
 // ServerReady checks server-wide readiness, with the results of
 // [Client.ModelReady]. It is a poor check for a model: it fails while any model
 // is loading, and passes when all are unloaded.
-func (c *Client) ServerReady(ctx context.Context, at netip.AddrPort) (core.Sight, time.Duration, error) {
-	sight, took, err := c.ready(ctx, at, "/v2/health/ready")
+func (c *Client) ServerReady(ctx context.Context, at netip.AddrPort) (core.ObservationKind, time.Duration, error) {
+	observed, took, err := c.ready(ctx, at, "/v2/health/ready")
 	if err != nil {
-		return sight, took, fmt.Errorf("check readiness of pod %s: %w", core.PlainAddr(at), err)
+		return observed, took, fmt.Errorf("check readiness of pod %s: %w", core.PlainAddr(at), err)
 	}
-	return sight, took, nil
+	return observed, took, nil
 }
 
 // Fetch sends a GET request, or a POST request if body is not empty, and
 // returns the body of a 200 response. Results are classified as in
 // [Client.ModelReady].
-func (c *Client) Fetch(ctx context.Context, at netip.AddrPort, path, body string) ([]byte, core.Sight, error) {
+func (c *Client) Fetch(ctx context.Context, at netip.AddrPort, path, body string) ([]byte, core.ObservationKind, error) {
 	var got bytes.Buffer
-	sight, err := c.FetchInto(ctx, at, path, body, &got)
+	observed, err := c.FetchInto(ctx, at, path, body, &got)
 	if err != nil {
-		return nil, sight, err
+		return nil, observed, err
 	}
-	return got.Bytes(), sight, nil
+	return got.Bytes(), observed, nil
 }
 
 // FetchInto is like [Client.Fetch], but replaces the content of a buffer with the response's body.
-func (c *Client) FetchInto(ctx context.Context, at netip.AddrPort, path, body string, into *bytes.Buffer) (core.Sight, error) {
+func (c *Client) FetchInto(ctx context.Context, at netip.AddrPort, path, body string, into *bytes.Buffer) (core.ObservationKind, error) {
 	method := http.MethodGet
 	if body != "" {
 		method = http.MethodPost
@@ -116,11 +116,11 @@ func (c *Client) FetchInto(ctx context.Context, at netip.AddrPort, path, body st
 	if err == nil {
 		return core.SawReady, nil
 	}
-	sight := core.SawNotReady
+	observed := core.SawNotReady
 	if f, ok := errors.AsType[*failure](err); ok {
-		sight = f.sight
+		observed = f.observed
 	}
-	return sight, fmt.Errorf("%s %s%s: %w", method, core.PlainAddr(at), c.prepared(at, method).URL.Path+path, err)
+	return observed, fmt.Errorf("%s %s%s: %w", method, core.PlainAddr(at), c.prepared(at, method).URL.Path+path, err)
 }
 
 // Post sends a body of the given type, and returns the body of a 200 response.
@@ -148,7 +148,7 @@ func (c *Client) fetch(ctx context.Context, at netip.AddrPort, req call) ([]byte
 }
 
 // ready sends one GET request and classifies the result.
-func (c *Client) ready(ctx context.Context, at netip.AddrPort, path string) (core.Sight, time.Duration, error) {
+func (c *Client) ready(ctx context.Context, at netip.AddrPort, path string) (core.ObservationKind, time.Duration, error) {
 	began := time.Now()
 	got, err := c.exchange(ctx, at, call{method: http.MethodGet, path: path, statusOnly: true})
 	took := time.Since(began)

@@ -80,7 +80,7 @@ func TestModelReady(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		serve func(*net.TCPConn)
-		want  core.Sight
+		want  core.ObservationKind
 		err   string
 	}{
 		{"ready", respondsWith("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"), core.SawReady, ""},

@@ -73,17 +73,17 @@ func (e *StatusError) Error() string {
 
 // failure is a transport error with its health classification.
 type failure struct {
-	sight core.Sight
-	err   error
+	observed core.ObservationKind
+	err      error
 }
 
 func (f *failure) Error() string { return f.err.Error() }
 func (f *failure) Unwrap() error { return f.err }
 
 // classifyError returns the health observation for an error from exchange.
-func classifyError(err error) core.Sight {
+func classifyError(err error) core.ObservationKind {
 	if f, ok := errors.AsType[*failure](err); ok {
-		return f.sight
+		return f.observed
 	}
 	return 0
 }
@@ -177,11 +177,11 @@ func (c *Client) prepared(at netip.AddrPort, method string) *http.Request {
 
 // dialFailure classifies a failure to connect.
 func dialFailure(ctx context.Context, err error) error {
-	sight := classifyIOError(ctx, err, core.SawRefused)
+	observed := classifyIOError(ctx, err, core.SawRefused)
 	if link.Scarce(err) { // or an agent without file descriptors would empty every pool
-		sight = 0
+		observed = 0
 	}
-	return &failure{sight, fmt.Errorf("connect: %w", err)}
+	return &failure{observed, fmt.Errorf("connect: %w", err)}
 }
 
 // noResponseFailure classifies a connection that ended before the first
@@ -198,7 +198,7 @@ func badResponseFailure(ctx context.Context, err error) error {
 	return &failure{classifyIOError(ctx, err, core.SawNotReady), err}
 }
 
-func classifyIOError(ctx context.Context, err error, otherwise core.Sight) core.Sight {
+func classifyIOError(ctx context.Context, err error, otherwise core.ObservationKind) core.ObservationKind {
 	switch {
 	case errors.Is(ctx.Err(), context.Canceled): // unlike a deadline, this implies nothing about the pod
 		return 0

@@ -84,16 +84,16 @@ func FuzzAnswer(f *testing.F) {
 		o := triton.DefaultOptions()
 		o.Dial, o.MaxBody = dialCanned(said), 1<<10
 		c, at := triton.New(o), netip.MustParseAddrPort("192.0.2.1:8000")
-		sight, _, err := c.ModelReady(t.Context(), at, "llama")
+		observed, _, err := c.ModelReady(t.Context(), at, "llama")
 		switch {
-		case said == "" && sight != core.SawClosed:
-			t.Errorf("no response, but saw %v", sight)
-		case said != "" && sight != core.SawReady && sight != core.SawNotReady:
-			t.Errorf("saw %v, %v", sight, err)
-		case sight == core.SawReady && !strings.HasPrefix(said, "HTTP/"):
+		case said == "" && observed != core.SawClosed:
+			t.Errorf("no response, but saw %v", observed)
+		case said != "" && observed != core.SawReady && observed != core.SawNotReady:
+			t.Errorf("saw %v, %v", observed, err)
+		case observed == core.SawReady && !strings.HasPrefix(said, "HTTP/"):
 			t.Errorf("ready by %q", said)
-		case (err == nil) != (sight == core.SawReady):
-			t.Errorf("saw %v with error %v", sight, err)
+		case (err == nil) != (observed == core.SawReady):
+			t.Errorf("saw %v with error %v", observed, err)
 		}
 		entries, err := c.Index(t.Context(), at)
 		for _, e := range entries {

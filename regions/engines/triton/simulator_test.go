@@ -31,7 +31,7 @@ func TestLifeOfAPod(t *testing.T) {
 	at := netip.MustParseAddrPort(pod.Addr())
 	c := triton.New(triton.DefaultOptions())
 	// sees waits for a probe result, since loading and shutdown take a moment.
-	sees := func(model core.ModelName, want core.Sight, within time.Duration) {
+	sees := func(model core.ModelName, want core.ObservationKind, within time.Duration) {
 		t.Helper()
 		rhumbtest.Eventually(t, patience, func() bool {
 			ctx, cancel := context.WithTimeout(t.Context(), within)

@@ -4,11 +4,11 @@
 //
 // Higher priority classes are served first. Within a class, a free slot goes to the team that holds the fewest slots,
 // within that team to the API key that holds the fewest, and within that key to the user that holds the fewest (see
-// [Lines.Count]). A key without a team counts as a team. Each user's requests are served in order of arrival, unless
+// [Queues.Count]). A key without a team counts as a team. Each user's requests are served in order of arrival, unless
 // [Options.NewestFirst] applies. A rejected request gets a retry delay that is based on how fast the queue drains.
 //
 // The caller supplies a [Try], a function that tries to claim a slot for one request, and signals when a slot may be free.
-// [Lines] makes all decisions; [Admission] adds the clock, the lock and blocking.
+// [Queues] makes all decisions; [Admission] adds the clock, the lock and blocking.
 //
 // # Terms
 //
@@ -54,13 +54,13 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
 )
 
-// Admission blocks requests in per-model queues ([Lines]). It is safe for concurrent use.
+// Admission blocks requests in per-model queues ([Queues]). It is safe for concurrent use.
 type Admission struct {
 	opts    Options
 	metrics *metrics
 
-	mu    sync.Mutex
-	lines *Lines // guarded by mu
+	mu     sync.Mutex
+	queues *Queues // guarded by mu
 }
 
 // New returns an Admission with empty queues.
@@ -68,7 +68,7 @@ func New(o Options) *Admission {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	a := &Admission{opts: o, lines: NewLines(o), metrics: newMetrics(o.Registry)}
+	a := &Admission{opts: o, queues: NewQueues(o), metrics: newMetrics(o.Registry)}
 	if o.Registry != nil {
 		o.Registry.MustRegister(queueGauges{a})
 	}
@@ -78,18 +78,18 @@ func New(o Options) *Admission {
 	return a
 }
 
-// Lines returns the queues without their lock and clock, for a simulation that has one goroutine and cannot block.
-func (a *Admission) Lines() *Lines { return a.lines }
+// Queues returns the queues without their lock and clock, for a simulation that has one goroutine and cannot block.
+func (a *Admission) Queues() *Queues { return a.queues }
 
 // forget frees the empty queues of removed models.
 func (a *Admission) forget(ended metricseries.Ended) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for _, byModel := range a.lines.sections {
+	for _, byModel := range a.queues.sections {
 		maps.DeleteFunc(byModel, func(m core.ModelName, l *queue) bool { return ended.Model(m) && l.length == 0 })
 	}
-	for model := range a.lines.shares {
-		a.lines.forgetShares(model)
+	for model := range a.queues.shares {
+		a.queues.forgetShares(model)
 	}
 }
 
@@ -98,7 +98,7 @@ func (a *Admission) forget(ended metricseries.Ended) {
 func (a *Admission) SetLimits(o Options) Options {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	to := &a.lines.opts
+	to := &a.queues.opts
 	to.Bound, to.Memory = o.Bound, o.Memory
 	to.MaxWait, to.LongestWait, to.StalledWait, to.Waits = o.MaxWait, o.LongestWait, o.StalledWait, o.Waits
 	return *to
@@ -153,16 +153,16 @@ func (a *Admission) timeLeft(t *Ticket) time.Duration {
 	return t.Due().Sub(now)
 }
 
-// offer calls [Lines.Offer] under the lock. If the request must wait, offer returns its ticket and the channel that will
+// offer calls [Queues.Offer] under the lock. If the request must wait, offer returns its ticket and the channel that will
 // receive the result of the wait. Otherwise the ticket is nil, and the error is the result.
 func (a *Admission) offer(now time.Time, req *Entry, since time.Time, try Try) (*Ticket, <-chan error, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	t, err := a.lines.offer(now, req, since, try, nil)
+	t, err := a.queues.offer(now, req, since, try, nil)
 	if t == nil {
 		return nil, nil, err
 	}
-	// Most requests never wait, so the channel is made only now. That is safe, because Lines.offer never ends the wait of
+	// Most requests never wait, so the channel is made only now. That is safe, because Queues.offer never ends the wait of
 	// the ticket that it returns.
 	done := make(chan error, 1)
 	t.end = func(_ time.Time, err error) { done <- err }
@@ -177,14 +177,14 @@ func (a *Admission) offer(now time.Time, req *Entry, since time.Time, try Try) (
 func (a *Admission) withdraw(t *Ticket) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.lines.Withdraw(a.opts.Now(), t, Late)
+	return a.queues.Withdraw(a.opts.Now(), t, Late)
 }
 
 // Free signals that a slot for the model may have become free, and admits the queued requests that can claim one.
 func (a *Admission) Free(m core.ModelName) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.lines.Free(a.opts.Now(), m)
+	a.queues.Free(a.opts.Now(), m)
 }
 
 // poll scans the model's queue periodically until the queue is empty, to find slots that become free without a call to Free.
@@ -192,7 +192,7 @@ func (a *Admission) poll(m core.ModelName, r core.Resource) {
 	time.AfterFunc(a.opts.PollEvery(r), func() {
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		if a.lines.Poll(a.opts.Now(), m, r) {
+		if a.queues.Poll(a.opts.Now(), m, r) {
 			a.poll(m, r)
 		}
 	})
@@ -202,25 +202,25 @@ func (a *Admission) poll(m core.ModelName, r core.Resource) {
 func (a *Admission) Waiting() map[core.ModelName]int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.lines.Waiting()
+	return a.queues.Waiting()
 }
 
 // WaitingFor returns the number of requests that wait for a slot of one model.
 func (a *Admission) WaitingFor(m core.ModelName) int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if l := a.lines.byModel[m]; l != nil {
+	if l := a.queues.byModel[m]; l != nil {
 		return l.length
 	}
 	return 0
 }
 
 // Refused returns the number of requests per model that were recently rejected without waiting.
-// See [Lines.Refused].
+// See [Queues.Refused].
 func (a *Admission) Refused() map[core.ModelName]int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.lines.Refused(a.opts.Now())
+	return a.queues.Refused(a.opts.Now())
 }
 
 // isSpilledIn reports whether another region has sent req here, either as overflow or because that region cannot serve it.

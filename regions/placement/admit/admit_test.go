@@ -31,8 +31,8 @@ type desk struct {
 
 	mu    sync.Mutex
 	free  int
-	order []string     // names in admission order
-	lines []admit.Line // queue state that each request saw
+	order []string           // names in admission order
+	lines []admit.QueueState // queue state that each request saw
 	errs  map[string]error
 }
 
@@ -46,7 +46,7 @@ func newDesk(t *testing.T, free int, tune func(*admit.Options)) *desk {
 
 // try claims a slot if one is free.
 func (d *desk) try(name string) admit.Try {
-	return func(_ time.Time, line admit.Line) admit.Verdict {
+	return func(_ time.Time, line admit.QueueState) admit.TryResult {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		if d.free == 0 {
@@ -173,7 +173,7 @@ func TestIneligibleWaiterIsSkipped(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		d := newDesk(t, 0, nil)
 		picky := true
-		d.enter(t.Context(), "picky", admit.Entry{Request: core.Request{Frontend: core.GRPC}}, func(now time.Time, line admit.Line) admit.Verdict {
+		d.enter(t.Context(), "picky", admit.Entry{Request: core.Request{Frontend: core.GRPC}}, func(now time.Time, line admit.QueueState) admit.TryResult {
 			if d.mu.Lock(); picky {
 				d.mu.Unlock()
 				return admit.Pass
@@ -198,7 +198,7 @@ func TestIneligibleWaiterIsSkipped(t *testing.T) {
 func TestNoHeadOfLineBlocking(t *testing.T) {
 	for name, request := range map[string]admit.Entry{
 		"calls":   {Request: core.Request{Frontend: core.GRPC}},
-		"resumes": admit.NewEntry(&core.Query{Same: core.Fingerprint{Version: 7}}),
+		"resumes": admit.NewEntry(&core.Query{Fingerprint: core.Fingerprint{Version: 7}}),
 		"retries": admit.NewEntry(&core.Query{Tried: []core.PodID{"a"}}),
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -207,7 +207,7 @@ func TestNoHeadOfLineBlocking(t *testing.T) {
 				ctx, leave := context.WithCancel(t.Context())
 				tries := 0
 				for i := range 100 {
-					d.enter(ctx, fmt.Sprint("stuck ", i), request, func(time.Time, admit.Line) admit.Verdict {
+					d.enter(ctx, fmt.Sprint("stuck ", i), request, func(time.Time, admit.QueueState) admit.TryResult {
 						tries++
 						return admit.Pass
 					})
@@ -439,8 +439,8 @@ func TestShortTimeoutSpillsImmediately(t *testing.T) {
 	} {
 		o := admit.DefaultOptions()
 		o.Waits = map[core.ModelName]time.Duration{llama: patience}
-		lines, now, tried := admit.NewLines(o), time.Unix(0, 0), []bool{}
-		_, err := lines.Offer(now, admit.Entry{Request: core.Request{Model: llama}}, now, func(_ time.Time, l admit.Line) admit.Verdict {
+		lines, now, tried := admit.NewQueues(o), time.Unix(0, 0), []bool{}
+		_, err := lines.Offer(now, admit.Entry{Request: core.Request{Model: llama}}, now, func(_ time.Time, l admit.QueueState) admit.TryResult {
 			tried = append(tried, l.Overflow)
 			return admit.Wait
 		}, func(time.Time, error) {})
@@ -459,9 +459,9 @@ func TestShortTimeoutSpillsImmediately(t *testing.T) {
 func TestHalfFullQueueOverflows(t *testing.T) {
 	now, o := time.Unix(0, 0), admit.DefaultOptions()
 	o.Bound = 10
-	lines := admit.NewLines(o)
+	lines := admit.NewQueues(o)
 	taken, overflow := true, false
-	try := func(_ time.Time, l admit.Line) admit.Verdict {
+	try := func(_ time.Time, l admit.QueueState) admit.TryResult {
 		overflow = l.Overflow
 		if taken {
 			return admit.Wait
@@ -536,9 +536,9 @@ func TestRecentRejections(t *testing.T) {
 }
 
 func TestQueueThatStopsDrainingOverflows(t *testing.T) {
-	now, lines := time.Unix(0, 0), admit.NewLines(admit.DefaultOptions())
+	now, lines := time.Unix(0, 0), admit.NewQueues(admit.DefaultOptions())
 	taken, overflow := true, false
-	try := func(_ time.Time, l admit.Line) admit.Verdict {
+	try := func(_ time.Time, l admit.QueueState) admit.TryResult {
 		if overflow = l.Overflow; taken {
 			return admit.Wait
 		}

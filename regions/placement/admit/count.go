@@ -12,10 +12,10 @@ import (
 const maxIdleModels = 1024
 
 // Count adds by to the number of waiting and running requests of req's user, key and team. Fair sharing rests on those
-// numbers. Add 1 before each [Lines.Offer], and -1 when the request is refused or just before it frees its slot. Keys whose
+// numbers. Add 1 before each [Queues.Offer], and -1 when the request is refused or just before it frees its slot. Keys whose
 // requests are not counted are simply served in rotation.
-func (ls *Lines) Count(now time.Time, req *core.Request, by int) {
-	if req.Aside {
+func (ls *Queues) Count(now time.Time, req *core.Request, by int) {
+	if req.NoSlot {
 		return
 	}
 	ls.classesOf(req.Model).userOf(req).apply(now, change{open: by})
@@ -29,10 +29,10 @@ func (ls *Lines) Count(now time.Time, req *core.Request, by int) {
 func (a *Admission) Count(now time.Time, req *core.Request, by int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.lines.Count(now, req, by)
+	a.queues.Count(now, req, by)
 }
 
-func (ls *Lines) classesOf(model core.ModelName) *classes {
+func (ls *Queues) classesOf(model core.ModelName) *classes {
 	cs := ls.shares[model]
 	if cs == nil {
 		cs = &classes{byKey: ls.opts.ShareByKey}
@@ -42,7 +42,7 @@ func (ls *Lines) classesOf(model core.ModelName) *classes {
 }
 
 // forgetShares frees a model's shares unless the model has requests or a queue.
-func (ls *Lines) forgetShares(model core.ModelName) {
+func (ls *Queues) forgetShares(model core.ModelName) {
 	if ls.byModel[model] == nil && ls.shares[model].isIdle() {
 		delete(ls.shares, model)
 	}
@@ -54,7 +54,7 @@ func (ls *Lines) forgetShares(model core.ModelName) {
 func (a *Admission) EachUser(visit func(model core.ModelName, key, user string, running, waiting int)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for model, cs := range a.lines.shares {
+	for model, cs := range a.queues.shares {
 		for keyLabel, key := range cs.holders {
 			if keyLabel.isTeam {
 				continue

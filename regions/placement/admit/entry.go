@@ -23,7 +23,7 @@ type Entry struct {
 	Quota core.Quota
 
 	// These fields decide which free slots can fit the request. [NewEntry] sets them.
-	same          core.Fingerprint
+	fingerprint   core.Fingerprint
 	isRetry       bool // a pod has failed the request
 	isPinned      bool // only some pods may serve it
 	hasLastResort bool
@@ -31,7 +31,7 @@ type Entry struct {
 
 // NewEntry returns the entry with which a request waits for a slot.
 func NewEntry(q *core.Query) Entry {
-	return Entry{Request: q.Request, same: q.Same, isRetry: len(q.Tried) > 0, isPinned: q.Pods != nil, hasLastResort: q.LastResort != nil}
+	return Entry{Request: q.Request, fingerprint: q.Fingerprint, isRetry: len(q.Tried) > 0, isPinned: q.Pods != nil, hasLastResort: q.LastResort != nil}
 }
 
 // Patience postpones the end of a request's wait for a slot.

@@ -9,7 +9,7 @@ import (
 )
 
 // holdIfAllowed passes up a free slot for as long as it may.
-func holdIfAllowed(_ time.Time, line admit.Line) admit.Verdict {
+func holdIfAllowed(_ time.Time, line admit.QueueState) admit.TryResult {
 	if line.MayHold {
 		return admit.Hold
 	}
@@ -31,7 +31,7 @@ func TestHoldingGetsNoRequestRejected(t *testing.T) {
 		o := admit.DefaultOptions()
 		req := admit.Entry{Request: core.Request{Model: "llama", Prefix: []uint64{1}}}
 		c.change(&o, &req)
-		lines := admit.NewLines(o)
+		lines := admit.NewQueues(o)
 		began := time.Unix(1e9, 0)
 		_, err := lines.Offer(began, req, began, holdIfAllowed, func(time.Time, error) {})
 		var held time.Duration
@@ -46,7 +46,7 @@ func TestHoldingGetsNoRequestRejected(t *testing.T) {
 }
 
 func TestHeldRequestsKeepNoSlotFromOthers(t *testing.T) {
-	lines := admit.NewLines(admit.DefaultOptions())
+	lines := admit.NewQueues(admit.DefaultOptions())
 	now := time.Unix(1e9, 0)
 	offer := func(try admit.Try) *admit.Ticket {
 		ticket, err := lines.Offer(now, admit.Entry{Request: core.Request{Model: "llama", Prefix: []uint64{1}}}, now, try, func(time.Time, error) {})
@@ -58,7 +58,7 @@ func TestHeldRequestsKeepNoSlotFromOthers(t *testing.T) {
 	for range 100 {
 		offer(holdIfAllowed)
 	}
-	if offer(func(time.Time, admit.Line) admit.Verdict { return admit.Done }) != nil {
+	if offer(func(time.Time, admit.QueueState) admit.TryResult { return admit.Done }) != nil {
 		t.Error("a request that takes any slot was queued")
 	}
 	lines.Free(now, "llama")

@@ -26,7 +26,7 @@ func TestKeysTakeTurns(t *testing.T) {
 	} {
 		o := admit.DefaultOptions()
 		o.Bound = tt.bound
-		lines, free := admit.NewLines(o), false
+		lines, free := admit.NewQueues(o), false
 		var refused, served []string
 		for name := range strings.FieldsSeq(tt.arrive) {
 			req := admit.Entry{Request: core.Request{Model: llama, Key: strings.ToLower(name[:1])}}
@@ -37,7 +37,7 @@ func TestKeysTakeTurns(t *testing.T) {
 			if strings.HasSuffix(name, "?") {
 				verdict, req.Frontend = admit.Pass, core.OpenAI
 			}
-			try := func(time.Time, admit.Line) admit.Verdict {
+			try := func(time.Time, admit.QueueState) admit.TryResult {
 				if !free {
 					return admit.Wait
 				}

@@ -16,14 +16,14 @@ import (
 var ErrLimited = errors.New("a limit of the API key has no room for the request")
 
 // tryWithin calls try with a reservation of quota, which may be nil.
-func tryWithin(now time.Time, quota core.Quota, try Try, line Line) Verdict {
+func tryWithin(now time.Time, quota core.Quota, try Try, queueState QueueState) TryResult {
 	if quota == nil {
-		return try(now, line)
+		return try(now, queueState)
 	}
 	if quota.Reserve(now) != core.Reserved {
 		return limited
 	}
-	verdict := try(now, line)
+	verdict := try(now, queueState)
 	if verdict != Done {
 		quota.Release(now)
 	}
@@ -31,7 +31,7 @@ func tryWithin(now time.Time, quota core.Quota, try Try, line Line) Verdict {
 }
 
 // result returns the error for a verdict that ends a wait.
-func (v Verdict) result() error {
+func (v TryResult) result() error {
 	if v == limited {
 		return ErrLimited
 	}
@@ -40,7 +40,7 @@ func (v Verdict) result() error {
 
 // FreeLimit signals that a request of a key has ended its reservation, and admits the requests of that key and its team that
 // can now have one. The models take turns.
-func (ls *Lines) FreeLimit(now time.Time, team, key string) {
+func (ls *Queues) FreeLimit(now time.Time, team, key string) {
 	party := label{name: key}
 	if team != "" && !ls.opts.ShareByKey {
 		party = label{name: team, isTeam: true}
@@ -57,15 +57,15 @@ func (ls *Lines) FreeLimit(now time.Time, team, key string) {
 	}
 }
 
-// FreeLimit signals that a request has ended its reservation; see [Lines.FreeLimit].
+// FreeLimit signals that a request has ended its reservation; see [Queues.FreeLimit].
 func (a *Admission) FreeLimit(team, key string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.lines.FreeLimit(a.opts.Now(), team, key)
+	a.queues.FreeLimit(a.opts.Now(), team, key)
 }
 
 // pollLimited tries the requests of all accounts in l, since reservations also end at other gateways, and limits change.
-func (ls *Lines) pollLimited(now time.Time, l *queue) {
+func (ls *Queues) pollLimited(now time.Time, l *queue) {
 	for _, c := range l.classes.all {
 		l.serveLimited(now, c.priority, label{}, true)
 	}
@@ -101,7 +101,7 @@ func (l *queue) serveLimited(now time.Time, priority core.Class, party label, al
 // No user is tried again in the same scan after a failure.
 func (s *share) nextWithinLimits(now time.Time, scan uint64) *Ticket {
 	if len(s.rotation) == 0 {
-		if t := s.lane.tickets[0]; t.try(now, Line{}) == Done {
+		if t := s.lane.tickets[0]; t.try(now, QueueState{}) == Done {
 			return t
 		}
 		return nil

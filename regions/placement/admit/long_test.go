@@ -49,8 +49,8 @@ func TestLowTicketsCountOnlyForTheirClass(t *testing.T) {
 		h.come(noon, "low", admit.Entry{Request: core.Request{Class: core.ClassLow}})
 	}
 	for _, class := range []core.Class{core.ClassLow, core.ClassNormal, core.ClassHigh} {
-		var saw []admit.Line
-		try := func(_ time.Time, line admit.Line) admit.Verdict {
+		var saw []admit.QueueState
+		try := func(_ time.Time, line admit.QueueState) admit.TryResult {
 			saw = append(saw, line)
 			return admit.Wait
 		}
@@ -100,8 +100,8 @@ func TestNewestFirst(t *testing.T) {
 func BenchmarkLongQueue(b *testing.B) {
 	for _, c := range []struct{ length, keys int }{{100, 1}, {9999, 1}, {9999, 100}, {9999, 9999}} {
 		b.Run(fmt.Sprintf("length=%d/keys=%d", c.length, c.keys), func(b *testing.B) {
-			lines, isFree, sent := admit.NewLines(admit.DefaultOptions()), false, 0
-			try := func(time.Time, admit.Line) admit.Verdict {
+			lines, isFree, sent := admit.NewQueues(admit.DefaultOptions()), false, 0
+			try := func(time.Time, admit.QueueState) admit.TryResult {
 				if !isFree {
 					return admit.Pass
 				}

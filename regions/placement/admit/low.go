@@ -3,7 +3,7 @@ package admit
 import "github.com/rhumb-lb/rhumb/internal/core"
 
 // WaitingLow returns the number of queued requests of low priority per model.
-func (ls *Lines) WaitingLow() map[core.ModelName]int {
+func (ls *Queues) WaitingLow() map[core.ModelName]int {
 	out := map[core.ModelName]int{}
 	for m, l := range ls.byModel {
 		for _, c := range l.classes.all {
@@ -20,5 +20,5 @@ func (ls *Lines) WaitingLow() map[core.ModelName]int {
 func (a *Admission) Queued() (all, low map[core.ModelName]int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.lines.Waiting(), a.lines.WaitingLow()
+	return a.queues.Waiting(), a.queues.WaitingLow()
 }

@@ -32,4 +32,4 @@ func (h *heldMemory) total() (bytes int64) {
 }
 
 // Memory returns the bytes that all queued requests hold.
-func (ls *Lines) Memory() int64 { return ls.held.total() }
+func (ls *Queues) Memory() int64 { return ls.held.total() }

@@ -14,10 +14,10 @@ func TestAllModelsAndResourcesShareTheMemory(t *testing.T) {
 		for _, key := range []string{"job", "other"} {
 			o := admit.DefaultOptions()
 			o.Memory = 10*each + each/2
-			lines, evicted := admit.NewLines(o), 0
+			lines, evicted := admit.NewQueues(o), 0
 			offer := func(req admit.Entry) bool {
 				req.Memory = each
-				ticket, _ := lines.Offer(noon, req, noon, func(time.Time, admit.Line) admit.Verdict { return admit.Wait }, func(time.Time, error) { evicted++ })
+				ticket, _ := lines.Offer(noon, req, noon, func(time.Time, admit.QueueState) admit.TryResult { return admit.Wait }, func(time.Time, error) { evicted++ })
 				return ticket != nil
 			}
 			queued := 0

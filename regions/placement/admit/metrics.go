@@ -66,8 +66,8 @@ func (g queueGauges) Collect(out chan<- prometheus.Metric) {
 func (g queueGauges) read() []prometheus.Metric {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	all := []prometheus.Metric{prometheus.MustNewConstMetric(memoryDesc, prometheus.GaugeValue, float64(g.lines.Memory()))}
-	for r, byModel := range g.lines.sections {
+	all := []prometheus.Metric{prometheus.MustNewConstMetric(memoryDesc, prometheus.GaugeValue, float64(g.queues.Memory()))}
+	for r, byModel := range g.queues.sections {
 		for model, l := range byModel {
 			all = append(all, prometheus.MustNewConstMetric(waitingDesc, prometheus.GaugeValue, float64(l.length), string(model), core.Resource(r).String()))
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
 )
 
-// Options configure [Lines] or an [Admission]. Start with [DefaultOptions].
+// Options configure [Queues] or an [Admission]. Start with [DefaultOptions].
 type Options struct {
 	// Bound is the most requests that may wait for one resource of a model. Zero disables queueing.
 	Bound int

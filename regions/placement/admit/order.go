@@ -45,7 +45,7 @@ func (n *lane) rankOf(now time.Time, req *Entry, since time.Time, o *Options) ra
 	if req.Class == core.ClassLow || o.NewestFirst == nil || !o.NewestFirst(req.Model) {
 		return rank{inOrder, since}
 	}
-	if req.isRetry || req.same != (core.Fingerprint{}) || now.Sub(since) >= standsAfter {
+	if req.isRetry || req.fingerprint != (core.Fingerprint{}) || now.Sub(since) >= standsAfter {
 		return rank{returning, since}
 	}
 	if len(n.tickets) > 0 && now.Sub(n.formed) >= standsAfter {

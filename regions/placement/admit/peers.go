@@ -73,8 +73,8 @@ func (h holding) holder() holder { return holder(lowBits(uint64(h)>>placesBits, 
 func (h holding) places() int    { return int(lowBits(uint64(h), placesBits)) }
 
 // Holdings returns how many places the teams and keys with the most places hold at this gateway, encoded for
-// [Lines.SetPeer] in the region's other gateways. It leaves out models that have never had a queue.
-func (ls *Lines) Holdings() []uint64 {
+// [Queues.SetPeer] in the region's other gateways. It leaves out models that have never had a queue.
+func (ls *Queues) Holdings() []uint64 {
 	var all []uint64
 	for model, l := range ls.byModel {
 		for _, key := range l.classes.holders {
@@ -89,21 +89,21 @@ func (ls *Lines) Holdings() []uint64 {
 	return all[:min(len(all), maxReported)]
 }
 
-// peerReport is another gateway's latest result of [Lines.Holdings].
+// peerReport is another gateway's latest result of [Queues.Holdings].
 type peerReport struct {
 	holdings []uint64
 	received time.Time
 }
 
-// SetPeer replaces the holdings of another gateway of the region with that gateway's latest result of [Lines.Holdings], so
+// SetPeer replaces the holdings of another gateway of the region with that gateway's latest result of [Queues.Holdings], so
 // that teams and keys get fair shares of the whole region. The holdings expire after three seconds.
-func (ls *Lines) SetPeer(now time.Time, gateway string, holdings []uint64) {
+func (ls *Queues) SetPeer(now time.Time, gateway string, holdings []uint64) {
 	ls.peers[gateway] = peerReport{holdings, now}
 	ls.peerChanges++
 	ls.expirePeers(now)
 }
 
-func (ls *Lines) expirePeers(now time.Time) {
+func (ls *Queues) expirePeers(now time.Time) {
 	before := len(ls.peers)
 	maps.DeleteFunc(ls.peers, func(_ string, r peerReport) bool { return now.Sub(r.received) > reportLife })
 	if len(ls.peers) < before {
@@ -120,7 +120,7 @@ type elsewhere struct {
 
 // sumPeers recomputes l.elsewhere and each share's places at other gateways, if the peers' reports have changed since the
 // last call. l is the queue of model.
-func (ls *Lines) sumPeers(now time.Time, model core.ModelName, l *queue) {
+func (ls *Queues) sumPeers(now time.Time, model core.ModelName, l *queue) {
 	e := &l.elsewhere
 	ls.expirePeers(now)
 	if e.peerChanges == ls.peerChanges {
@@ -187,16 +187,16 @@ func (l *queue) yieldsTo(t *Ticket, h holder, places int) bool {
 	return own.places() == 0 || places > own.places()+1
 }
 
-// Holdings returns how many places the teams and keys hold at this gateway, encoded for its peers; see [Lines.Holdings].
+// Holdings returns how many places the teams and keys hold at this gateway, encoded for its peers; see [Queues.Holdings].
 func (a *Admission) Holdings() []uint64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.lines.Holdings()
+	return a.queues.Holdings()
 }
 
-// SetPeer records how many places the teams and keys hold at another gateway; see [Lines.SetPeer].
+// SetPeer records how many places the teams and keys hold at another gateway; see [Queues.SetPeer].
 func (a *Admission) SetPeer(now time.Time, gateway string, holdings []uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.lines.SetPeer(now, gateway, holdings)
+	a.queues.SetPeer(now, gateway, holdings)
 }

@@ -102,10 +102,10 @@ func (l *queue) roomFor(t *Ticket, o *Options) (victim *Ticket, fits bool) {
 // view returns the queue state to pass to the Try of a request with the given queue timeout. A
 // request that would time out before the queue overflows is always told that the queue overflows,
 // since spillover is its only chance to be served.
-func (l *queue) view(now time.Time, class core.Class, timeout time.Duration, o *Options) Line {
+func (l *queue) view(now time.Time, class core.Class, timeout time.Duration, o *Options) QueueState {
 	b := l.backlogFor(class)
 	b.updateOverflow(now, o)
-	return Line{Waiting: b.entries.Len(), Overflow: b.overflow || timeout < o.OverflowAbove}
+	return QueueState{Waiting: b.entries.Len(), Overflow: b.overflow || timeout < o.OverflowAbove}
 }
 
 // serve admits the requests for which a slot is free. A request that fits no free slot does not
@@ -136,13 +136,13 @@ func (l *queue) walk(now time.Time, o *Options, defers bool) (deferred bool) {
 		}
 		lane := &t.user.lane
 		t.Extend(now)
-		line := l.view(now, t.class, t.due.Sub(t.enqueued), o)
+		queueState := l.view(now, t.class, t.due.Sub(t.enqueued), o)
 		if now.Sub(t.enqueued) > o.OverflowAbove {
-			line.Overflow = true // the expected wait lags behind when a fast queue suddenly stops
+			queueState.Overflow = true // the expected wait lags behind when a fast queue suddenly stops
 		}
-		line.MayHold = s.mayHold(now, t)
-		line.Owed = l.isOwed(t)
-		switch tryWithin(now, t.quota, t.try, line) {
+		queueState.MayHold = s.mayHold(now, t)
+		queueState.Owed = l.isOwed(t)
+		switch tryWithin(now, t.quota, t.try, queueState) {
 		case Done:
 			l.admit(now, t)
 		case limited:

@@ -9,33 +9,33 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
-// Verdict is the result of a [Try].
-type Verdict uint8
+// TryResult is the result of a [Try].
+type TryResult uint8
 
 // Results of a Try.
 const (
-	Done Verdict = iota + 1 // the request got a slot or no longer needs one
-	Wait                    // no slot is free
-	Pass                    // no free slot fits this request, but a free slot may fit another request
-	Hold                    // a free slot fits, but the request waits for the pod that has its prompt cached; see Line.MayHold
+	Done TryResult = iota + 1 // the request got a slot or no longer needs one
+	Wait                      // no slot is free
+	Pass                      // no free slot fits this request, but a free slot may fit another request
+	Hold                      // a free slot fits, but the request waits for the pod that has its prompt cached; see QueueState.MayHold
 
 	limited // the Try was not called, because the request's quota could not be reserved
 )
 
-// Line is the state of a model's queue, as passed to a [Try].
-type Line struct {
+// QueueState is the state of a model's queue, as passed to a [Try].
+type QueueState struct {
 	Waiting  int  // the queue's length; requests of low priority count only if this one is low too
 	Ahead    int  // the queued requests that this new request would overtake by taking a slot
 	Overflow bool // the request should spill over; see Options
 	MayHold  bool // the Try may return Hold, to wait for a pod that has the prompt cached
-	Owed     bool // the request is due a slot that another gateway holds; see [core.Query.Owed]
+	Owed     bool // the request is due a slot that another gateway holds; see [core.Query.MayExceedLimit]
 	Behind   bool // the local slots are for the requests ahead, so this new request can only leave; see [Entry.MayLeave]
 }
 
 // Try attempts to claim a slot for one request. It is not called again after returning [Done]
 // or after the wait has ended. An [Admission] calls it from any goroutine, but never
-// concurrently. It must be quick and must not call back into the Admission or [Lines].
-type Try func(now time.Time, line Line) Verdict
+// concurrently. It must be quick and must not call back into the Admission or [Queues].
+type Try func(now time.Time, queueState QueueState) TryResult
 
 // Reason is why a request was not admitted.
 type Reason uint8
@@ -73,9 +73,9 @@ func (e *RefusedError) Error() string {
 	return fmt.Sprintf("not admitted: %s, retry after %v", e.Reason, e.RetryAfter)
 }
 
-// Lines holds the queues of all models. It has no clock, lock or goroutine: the caller passes
-// the time, withdraws expired tickets and polls. Create it with [NewLines].
-type Lines struct {
+// Queues holds the queues of all models. It has no clock, lock or goroutine: the caller passes
+// the time, withdraws expired tickets and polls. Create it with [NewQueues].
+type Queues struct {
 	opts     Options
 	sections [core.Resources]map[core.ModelName]*queue
 	byModel  map[core.ModelName]*queue // the section for slots
@@ -87,12 +87,12 @@ type Lines struct {
 	peerChanges uint64 // incremented whenever the map peers changes
 }
 
-// NewLines returns empty queues. It ignores Options.Now and Options.Registry.
-func NewLines(o Options) *Lines {
+// NewQueues returns empty queues. It ignores Options.Now and Options.Registry.
+func NewQueues(o Options) *Queues {
 	if o.Rand == nil {
 		o.Rand = rand.N[time.Duration]
 	}
-	ls := &Lines{opts: o, shares: map[core.ModelName]*classes{}, peers: map[string]peerReport{}}
+	ls := &Queues{opts: o, shares: map[core.ModelName]*classes{}, peers: map[string]peerReport{}}
 	ls.held.byKey = o.ShareByKey
 	for r := range ls.sections {
 		ls.sections[r] = map[core.ModelName]*queue{}
@@ -102,11 +102,11 @@ func NewLines(o Options) *Lines {
 }
 
 // newQueue returns an empty section of a model's queue. It does not enter it in ls.sections.
-func (ls *Lines) newQueue() *queue { return &queue{kinds: kindCounts{}, held: &ls.held} }
+func (ls *Queues) newQueue() *queue { return &queue{kinds: kindCounts{}, held: &ls.held} }
 
 // keep enters a section in ls.sections, and gives it its shares. Only slots are counted in those, so the other resources go
 // to the members in rotation.
-func (ls *Lines) keep(m core.ModelName, r core.Resource, l *queue) {
+func (ls *Queues) keep(m core.ModelName, r core.Resource, l *queue) {
 	ls.sections[r][m] = l
 	switch {
 	case r == core.ForSlot:
@@ -117,33 +117,33 @@ func (ls *Lines) keep(m core.ModelName, r core.Resource, l *queue) {
 }
 
 // Offer calls try to claim a slot for req, unless other requests are queued ahead of req for the same slots and req cannot
-// leave the region (see [Line]). If req gets no slot, Offer queues it and returns its ticket. since is when the request
+// leave the region (see [QueueState]). If req gets no slot, Offer queues it and returns its ticket. since is when the request
 // arrived at the gateway. The ticket is nil if try returned [Done], or if the request is rejected with a [*RefusedError].
 // Requests that spilled over from another region never queue. The error is [ErrLimited] if req.Quota has no room.
 //
 // For a queued request, end is called at most once: with nil when try returns Done, with [ErrLimited], or with a
 // [*RefusedError] if the request is evicted from the queue. end must not call back into the Lines. The caller handles
-// timeouts and cancellation with [Lines.Withdraw].
-func (ls *Lines) Offer(now time.Time, req Entry, since time.Time, try Try, end func(now time.Time, err error)) (*Ticket, error) {
+// timeouts and cancellation with [Queues.Withdraw].
+func (ls *Queues) Offer(now time.Time, req Entry, since time.Time, try Try, end func(now time.Time, err error)) (*Ticket, error) {
 	return ls.offer(now, &req, since, try, end)
 }
 
 // offer is like Offer, but takes the request by pointer. It is on the deepest call path of a request, so a copy of the
 // request here would enlarge the stack of every stream's goroutine.
-func (ls *Lines) offer(now time.Time, req *Entry, since time.Time, try Try, end func(now time.Time, err error)) (*Ticket, error) {
+func (ls *Queues) offer(now time.Time, req *Entry, since time.Time, try Try, end func(now time.Time, err error)) (*Ticket, error) {
 	l, due := ls.sections[req.Awaits][req.Model], now.Add(ls.opts.waitLimit(&req.Request))
-	n, line, passing := 0, Line{Overflow: due.Sub(now) < ls.opts.OverflowAbove}, false
+	n, queueState, passing := 0, QueueState{Overflow: due.Sub(now) < ls.opts.OverflowAbove}, false
 	if l != nil && req.Awaits != core.ForLimit { // other accounts' requests are not ahead of one that waits for its own
 		user := l.classes.userOf(&req.Request)
 		n = l.classes.position(req.Class, user, user.lane.rankOf(now, req, since, &ls.opts))
-		line, passing = l.view(now, req.Class, due.Sub(now), &ls.opts), l.passing
+		queueState, passing = l.view(now, req.Class, due.Sub(now), &ls.opts), l.passing
 	}
 	mayClaim := n == 0 || passing || req.hasLastResort && l.resorts == 0
 	if mayClaim || req.MayLeave {
-		line.Ahead = n
-		line.Behind = !mayClaim
-		line.MayHold = l.mayEnterToHold(now, req, n, ls.held.total(), &ls.opts)
-		verdict := tryWithin(now, req.Quota, try, line)
+		queueState.Ahead = n
+		queueState.Behind = !mayClaim
+		queueState.MayHold = l.mayEnterToHold(now, req, n, ls.held.total(), &ls.opts)
+		verdict := tryWithin(now, req.Quota, try, queueState)
 		if verdict == Done || verdict == limited {
 			return nil, verdict.result()
 		}
@@ -192,7 +192,7 @@ func (ls *Lines) offer(now time.Time, req *Entry, since time.Time, try Try, end 
 }
 
 // makeRoom evicts other tickets until t is within the limits on length and memory, and reports whether it is.
-func (ls *Lines) makeRoom(now time.Time, t *Ticket) bool {
+func (ls *Queues) makeRoom(now time.Time, t *Ticket) bool {
 	for {
 		victim, fits := t.queue.roomFor(t, &ls.opts)
 		if fits {
@@ -212,14 +212,14 @@ func (ls *Lines) makeRoom(now time.Time, t *Ticket) bool {
 // refuse builds a rejection whose retry delay is the expected wait, limited to between one second
 // (the least that Retry-After can express) and one minute. Up to 20% of jitter is added, so that
 // clients do not all retry at once.
-func (ls *Lines) refuse(why Reason, wait time.Duration) error {
+func (ls *Queues) refuse(why Reason, wait time.Duration) error {
 	wait = min(max(wait, time.Second), time.Minute)
 	return &RefusedError{why, wait + ls.opts.Rand(wait/5+1)}
 }
 
 // Withdraw removes t, whose request has expired or was canceled, from its queue, and returns a [*RefusedError] with the
 // reason why. If t's wait has already ended, Withdraw returns the result of that wait.
-func (ls *Lines) Withdraw(now time.Time, t *Ticket, why Reason) error {
+func (ls *Queues) Withdraw(now time.Time, t *Ticket, why Reason) error {
 	if !t.queue.remove(now, t) {
 		return t.err
 	}
@@ -229,23 +229,23 @@ func (ls *Lines) Withdraw(now time.Time, t *Ticket, why Reason) error {
 
 // Free signals that a slot for the model may be free, and admits the requests that can claim
 // one.
-func (ls *Lines) Free(now time.Time, m core.ModelName) {
+func (ls *Queues) Free(now time.Time, m core.ModelName) {
 	if l := ls.byModel[m]; l != nil {
 		ls.serve(now, m, l)
 	}
 }
 
-func (ls *Lines) serve(now time.Time, m core.ModelName, l *queue) {
+func (ls *Queues) serve(now time.Time, m core.ModelName, l *queue) {
 	if l.length > 0 {
 		ls.sumPeers(now, m, l)
 	}
 	l.serve(now, &ls.opts)
 }
 
-// Poll is like [Lines.Free], for a resource that becomes free without a signal. It reports whether the caller must call
+// Poll is like [Queues.Free], for a resource that becomes free without a signal. It reports whether the caller must call
 // Poll again after [Options.PollEvery]. If Offer returns a ticket for which [Ticket.Polls] is true, the caller must
 // make the first call one such interval later.
-func (ls *Lines) Poll(now time.Time, m core.ModelName, r core.Resource) bool {
+func (ls *Queues) Poll(now time.Time, m core.ModelName, r core.Resource) bool {
 	l := ls.sections[r][m]
 	switch {
 	case l == nil:
@@ -262,7 +262,7 @@ func (ls *Lines) Poll(now time.Time, m core.ModelName, r core.Resource) bool {
 }
 
 // Waiting returns the number of requests per model that wait for a slot. More pods would not help those that wait for a limit.
-func (ls *Lines) Waiting() map[core.ModelName]int {
+func (ls *Queues) Waiting() map[core.ModelName]int {
 	out := make(map[core.ModelName]int, len(ls.byModel))
 	for m, l := range ls.byModel {
 		out[m] = l.length
@@ -273,7 +273,7 @@ func (ls *Lines) Waiting() map[core.ModelName]int {
 // Refused returns how many requests per model were rejected within [RefusedFor] because the
 // queue was full or too slow. Requests that timed out are excluded: they counted as demand
 // while queued.
-func (ls *Lines) Refused(now time.Time) map[core.ModelName]int {
+func (ls *Queues) Refused(now time.Time) map[core.ModelName]int {
 	out := map[core.ModelName]int{}
 	for m, l := range ls.byModel {
 		if n := l.rejected.recent(now); n > 0 {

@@ -17,7 +17,7 @@ var noon = time.Date(2026, 4, 1, 12, 0, 0, 0, time.UTC)
 
 // hall drives Lines with a fixed number of slots and a manual clock, and logs the outcomes.
 type hall struct {
-	lines   *admit.Lines
+	lines   *admit.Queues
 	free    int
 	tickets map[string]*admit.Ticket
 	log     []string
@@ -30,7 +30,7 @@ func newHall(seed uint64, tune func(*admit.Options)) *hall {
 	if tune != nil {
 		tune(&o)
 	}
-	return &hall{lines: admit.NewLines(o), tickets: map[string]*admit.Ticket{}}
+	return &hall{lines: admit.NewQueues(o), tickets: map[string]*admit.Ticket{}}
 }
 
 func (h *hall) say(now time.Time, name string, what any) {
@@ -46,7 +46,7 @@ func (h *hall) said() []string {
 // come offers a request and logs its admission, rejection or deadline.
 func (h *hall) come(now time.Time, name string, req admit.Entry) *admit.Ticket {
 	req.Model = llama
-	try := func(time.Time, admit.Line) admit.Verdict {
+	try := func(time.Time, admit.QueueState) admit.TryResult {
 		if h.free == 0 {
 			return admit.Wait
 		}
@@ -164,11 +164,11 @@ func TestFirstTicketStartsPolling(t *testing.T) {
 }
 
 func TestOnlyARequestThatMayLeaveIsTriedBehindAQueue(t *testing.T) {
-	for mayLeave, want := range map[bool][]admit.Line{false: nil, true: {{Waiting: 1, Ahead: 1, Behind: true}}} {
+	for mayLeave, want := range map[bool][]admit.QueueState{false: nil, true: {{Waiting: 1, Ahead: 1, Behind: true}}} {
 		h := newHall(1, nil)
 		h.come(noon, "first", admit.Entry{})
-		var tried []admit.Line
-		try := func(_ time.Time, line admit.Line) admit.Verdict {
+		var tried []admit.QueueState
+		try := func(_ time.Time, line admit.QueueState) admit.TryResult {
 			line.MayHold = false
 			tried = append(tried, line)
 			return admit.Wait
@@ -200,7 +200,7 @@ func TestQueuesAreDeterministic(t *testing.T) {
 			now := noon.Add(time.Duration(i) * 300 * time.Millisecond)
 			name := fmt.Sprint(i)
 			req := admit.Entry{Request: core.Request{Class: core.Class(random.IntN(3) - 1), MaxWait: time.Duration(random.IntN(20)) * time.Second, Model: llama}}
-			tk, err := h.lines.Offer(now, req, now, func(time.Time, admit.Line) admit.Verdict {
+			tk, err := h.lines.Offer(now, req, now, func(time.Time, admit.QueueState) admit.TryResult {
 				if h.free == 0 {
 					return admit.Wait
 				}
@@ -230,11 +230,11 @@ func TestQueuesAreDeterministic(t *testing.T) {
 
 // TestAdmissionDoesNotAllocate checks that immediate admission does not allocate.
 func TestAdmissionDoesNotAllocate(t *testing.T) {
-	lines := admit.NewLines(admit.DefaultOptions())
-	try := func(time.Time, admit.Line) admit.Verdict { return admit.Done }
+	lines := admit.NewQueues(admit.DefaultOptions())
+	try := func(time.Time, admit.QueueState) admit.TryResult { return admit.Done }
 	req := admit.Entry{Request: core.Request{Model: llama}}
 	// So that the model is known.
-	tk, _ := lines.Offer(noon, req, noon, func(time.Time, admit.Line) admit.Verdict { return admit.Wait }, nil)
+	tk, _ := lines.Offer(noon, req, noon, func(time.Time, admit.QueueState) admit.TryResult { return admit.Wait }, nil)
 	_ = lines.Withdraw(noon, tk, admit.Late)
 	if got := testing.AllocsPerRun(100, func() { _, _ = lines.Offer(noon, req, noon, try, nil) }); got != 0 {
 		t.Errorf("%v allocations, want 0", got)

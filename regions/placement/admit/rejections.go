@@ -45,7 +45,7 @@ func (x *rejections) recent(now time.Time) int {
 func (a *Admission) CountRefused(m core.ModelName) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	ls := a.lines
+	ls := a.queues
 	if ls.byModel[m] == nil {
 		ls.keep(m, core.ForSlot, ls.newQueue())
 	}

@@ -38,7 +38,7 @@ type share struct {
 	blocked int
 	scan    uint64
 
-	open   int   // requests that wait or run; see [Lines.Count]
+	open   int   // requests that wait or run; see [Queues.Count]
 	queued int   // requests that wait
 	memory int64 // bytes that the queued requests hold; counted only in [heldMemory]
 

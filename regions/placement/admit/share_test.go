@@ -14,7 +14,7 @@ import (
 // sharedModel is one gateway's queue, whose requests are counted. A party is [TEAM:]KEY[/USER], and an upper-case key has
 // high priority.
 type sharedModel struct {
-	*admit.Lines
+	*admit.Queues
 	now             time.Time
 	free            int
 	served, refused []string
@@ -25,7 +25,7 @@ func newSharedModel(bound int, running string) *sharedModel {
 	o := admit.DefaultOptions()
 	o.Bound = bound
 	o.MaxWait = 1000 * time.Hour
-	m := &sharedModel{Lines: admit.NewLines(o), now: noon}
+	m := &sharedModel{Queues: admit.NewQueues(o), now: noon}
 	for party := range strings.FieldsSeq(running) {
 		m.Count(m.now, &requestOf(party).Request, 1)
 	}
@@ -47,7 +47,7 @@ func requestOf(party string) *admit.Entry {
 
 func (m *sharedModel) ask(parties string) {
 	for party := range strings.FieldsSeq(parties) {
-		try := func(_ time.Time, line admit.Line) admit.Verdict {
+		try := func(_ time.Time, line admit.QueueState) admit.TryResult {
 			m.owed = line.Owed
 			if m.free == 0 {
 				return admit.Wait
@@ -113,7 +113,7 @@ func TestFullQueueEvictsTheFloodingTeam(t *testing.T) {
 func TestSharingByKeyIgnoresTeams(t *testing.T) {
 	o := admit.DefaultOptions()
 	o.ShareByKey = true
-	m := &sharedModel{Lines: admit.NewLines(o), now: noon}
+	m := &sharedModel{Queues: admit.NewQueues(o), now: noon}
 	m.ask("t:a t:b t:c d d")
 	if got := m.open(5); got != "t:a t:b t:c d d" {
 		t.Errorf("served %q", got)

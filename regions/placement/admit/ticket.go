@@ -51,7 +51,7 @@ func (t *Ticket) Extend(now time.Time) bool {
 	return t.due.After(now)
 }
 
-// Polls reports whether the caller that got this ticket must start calling [Lines.Poll] for the model, because no poll was
+// Polls reports whether the caller that got this ticket must start calling [Queues.Poll] for the model, because no poll was
 // scheduled yet.
 func (t *Ticket) Polls() bool { return t.polls }
 
@@ -65,9 +65,9 @@ func (t *Ticket) finish(now time.Time, err error) {
 type needs struct {
 	frontend core.Frontend
 	engine   string
-	// same is the model fingerprint (version and configuration) that the pod must have, if any.
-	same  core.Fingerprint
-	tried bool // the request excludes some pods, such as those that it has already tried
+	// fingerprint is the model fingerprint (version and configuration) that the pod must have, if any.
+	fingerprint core.Fingerprint
+	tried       bool // the request excludes some pods, such as those that it has already tried
 	// residency and boundKey restrict spillover. boundKey is the ID of the request's API key if that key is bound to
 	// certain regions or the request has a last resort. Otherwise it is empty.
 	residency core.Residency
@@ -76,9 +76,9 @@ type needs struct {
 }
 
 func needsOf(req *Entry) needs {
-	n := needs{frontend: req.Frontend, same: req.same, tried: req.isRetry || req.isPinned || req.Version != 0, residency: req.Residency}
+	n := needs{frontend: req.Frontend, fingerprint: req.fingerprint, tried: req.isRetry || req.isPinned || req.Version != 0, residency: req.Residency}
 	n.engine = req.Engine
-	if n.resorts = req.hasLastResort; n.resorts || len(req.Only) > 0 {
+	if n.resorts = req.hasLastResort; n.resorts || len(req.AllowedRegions) > 0 {
 		n.boundKey = req.Key
 	}
 	return n

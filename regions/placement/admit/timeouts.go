@@ -92,7 +92,7 @@ func (o *timeouts) expires(now time.Time, t *Ticket) bool {
 // Ended records that a client's wait for the first output of req has ended. waited is the length of the whole wait, and ran
 // is the part of it during which a pod had the request. left means that the client gave up before the output came. From
 // these calls, the queue learns to recognize requests whose clients are about to leave.
-func (ls *Lines) Ended(now time.Time, req *core.Request, waited, ran time.Duration, left bool) {
+func (ls *Queues) Ended(now time.Time, req *core.Request, waited, ran time.Duration, left bool) {
 	l := ls.byModel[req.Model]
 	if l == nil {
 		return
@@ -111,9 +111,9 @@ func (ls *Lines) Ended(now time.Time, req *core.Request, waited, ran time.Durati
 }
 
 // Ended records that a client's wait for the first output of req has ended, so that the queue learns when clients give up;
-// see [Lines.Ended].
+// see [Queues.Ended].
 func (a *Admission) Ended(req *core.Request, waited, ran time.Duration, left bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.lines.Ended(a.opts.Now(), req, waited, ran, left)
+	a.queues.Ended(a.opts.Now(), req, waited, ran, left)
 }

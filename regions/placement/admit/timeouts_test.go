@@ -24,10 +24,10 @@ func TestRequestAboutToExpireLetsOthersPass(t *testing.T) {
 		"unrelated leavers":     {age: 40 * s, leavers: []time.Duration{42 * s, 45 * s, 48 * s}, want: "old next "},
 		"a patient client":      {age: 50 * s, leavers: []time.Duration{45 * s, 45 * s, 45 * s}, want: "old next "},
 	} {
-		lines, now := admit.NewLines(admit.DefaultOptions()), time.Unix(1e9, 0)
+		lines, now := admit.NewQueues(admit.DefaultOptions()), time.Unix(1e9, 0)
 		got, verdict := "", admit.Wait
 		offer := func(label string, req admit.Entry, age time.Duration) {
-			try := func(time.Time, admit.Line) admit.Verdict { return verdict }
+			try := func(time.Time, admit.QueueState) admit.TryResult { return verdict }
 			_, _ = lines.Offer(now, req, now.Add(-age), try, func(time.Time, error) { got += label + " " })
 		}
 		offer("old", admit.Entry{Timeout: c.stated}, c.age)

@@ -48,7 +48,7 @@ func (r *ratio) add(amount int64, took, span time.Duration) {
 // Served records the end of an attempt of req on a pod, which generated the given number of tokens. From the tokens, it
 // estimates how much of the attempt's time was work and not a wait inside the pod. Only that part counts against the
 // request's user, key and team in fair sharing. If tokens is 0, all the time counts.
-func (ls *Lines) Served(now time.Time, req *core.Request, out *core.Outcome, tokens int64) {
+func (ls *Queues) Served(now time.Time, req *core.Request, out *core.Outcome, tokens int64) {
 	l := ls.byModel[req.Model]
 	if l == nil || out.Took <= 0 {
 		return
@@ -71,11 +71,11 @@ func (ls *Lines) Served(now time.Time, req *core.Request, out *core.Outcome, tok
 }
 
 // Served records the end of an attempt of req on a pod, so that fair sharing leaves out the time that the request only
-// waited inside the pod; see [Lines.Served].
+// waited inside the pod; see [Queues.Served].
 func (a *Admission) Served(now time.Time, req *core.Request, out *core.Outcome, tokens int64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.lines.Served(now, req, out, tokens)
+	a.queues.Served(now, req, out, tokens)
 }
 
 // workPerPlace returns what each of the share's places counts for in fair sharing, from leastPlace to wholePlace. The result

@@ -11,7 +11,7 @@ func (s *Search) HasLargerContext(at Place) bool {
 // reports false, and does nothing, if that would leave no pod.
 func (s *Search) NeedLargerContext(at Place) bool {
 	if pods := s.noLarger(at); pods != nil {
-		s.shunPods(pods...)
+		s.banPods(pods...)
 		return true
 	}
 	smaller := s.noLargerRegions(at)
@@ -38,6 +38,6 @@ func (s *Search) noLarger(at Place) []core.PodID {
 		return nil
 	}
 	req := *s.Query
-	req.Tried = s.shunned
+	req.Tried = s.banned
 	return at.Pod.PodsWithTooSmallContext(&req)
 }

@@ -17,13 +17,13 @@ func (s *Search) QueuedCopy(limit time.Duration) admit.Entry {
 	return entry
 }
 
-// TryCopy implements [admit.Try] for a copy. It accepts the same destinations as [Search.Spare], but releases no lease,
+// TryCopy implements [admit.Try] for a copy. It accepts the same destinations as [Search.ClaimSpare], but releases no lease,
 // which would call back into the queue.
-func (s *Search) TryCopy(now time.Time, line admit.Line) admit.Verdict {
-	if !s.Spare(now, true).None() {
+func (s *Search) TryCopy(now time.Time, queue admit.QueueState) admit.TryResult {
+	if !s.ClaimSpare(now, true).None() {
 		return admit.Done
 	}
-	if line.Ahead > 0 {
+	if queue.Ahead > 0 {
 		return admit.Pass
 	}
 	req := s.local()

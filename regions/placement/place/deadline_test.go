@@ -20,7 +20,7 @@ func TestOneDeadline(t *testing.T) {
 	}{{0, "region a"}, {2 * time.Second, "region b"}, {time.Second, "region c"}, {1, "pass"}} {
 		now := at(1000 * i)
 		s.Begin(now)
-		if wait, found := s.Queued(now, limit).MaxWait, word(s.Try(now, admit.Line{}), s); wait != want.wait || found != want.found {
+		if wait, found := s.Queued(now, limit).MaxWait, word(s.Try(now, admit.QueueState{}), s); wait != want.wait || found != want.found {
 			t.Errorf("after %d s: %v, %s; want %v", i, wait, found, want)
 		}
 	}
@@ -47,10 +47,10 @@ func TestRestrictedRequests(t *testing.T) {
 		{"busy", "", "pass"}, {"down", "", "pinned-pod-out"}, {"removed", "", "pinned-pod-out"}, {"down", "sql", "region eu"}, {"free", "", "pod free"},
 	} {
 		s := &place.Search{
-			Places: &place.Places{Pool: pods, Spill: &elsewhere{room: []core.RegionID{"eu"}}, Guests: new(place.Guests)},
+			Places: &place.Places{Pool: pods, Spill: &elsewhere{room: []core.RegionID{"eu"}}, SpilledIn: new(place.SpilledIn)},
 			Query:  &core.Query{Request: core.Request{Model: llama, Adapter: c.adapter}, Pods: []core.PodID{c.pod}},
 		}
-		if got := word(s.Try(epoch, admit.Line{Overflow: true}), s); got != c.want {
+		if got := word(s.Try(epoch, admit.QueueState{Overflow: true}), s); got != c.want {
 			t.Errorf("%+v: got %s", c, got)
 		}
 	}
@@ -62,7 +62,7 @@ func TestScaleFromZeroWaits(t *testing.T) {
 	empty.SetPods(epoch, nil)
 	for _, p := range []place.Pool{starting, empty} {
 		s := &place.Search{Places: &place.Places{Pool: p}, Query: &core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI}}}
-		if got := word(s.Try(epoch, admit.Line{}), s); got != "pass" || s.Futile() {
+		if got := word(s.Try(epoch, admit.QueueState{}), s); got != "pass" || s.Futile() {
 			t.Errorf("got %s, want it to wait", got)
 		}
 	}

@@ -9,24 +9,24 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
 )
 
-// Shun rules out a destination that the request leaves as stalled. Unlike one that has only failed it, that is never
+// Ban rules out a destination that the request leaves as stalled. Unlike one that has only failed it, that is never
 // tried again.
-func (s *Search) Shun(at Place) {
+func (s *Search) Ban(at Place) {
 	s.leavesPeer = at.Pod == nil
 	if s.leavesPeer {
 		s.Exclude(at.Region.Region())
 		return
 	}
-	s.shunPods(at.PodID())
+	s.banPods(at.PodID())
 }
 
-func (s *Search) shunPods(pods ...core.PodID) { s.shunned = slices.Concat(pods, s.shunned) }
+func (s *Search) banPods(pods ...core.PodID) { s.banned = slices.Concat(pods, s.banned) }
 
 // local returns the request to offer to the local pods.
 func (s *Search) local() core.Query {
 	req := *s.Query
-	if s.shunned != nil {
-		req.Tried = slices.Concat(req.Tried, s.shunned)
+	if s.banned != nil {
+		req.Tried = slices.Concat(req.Tried, s.banned)
 	}
 	if s.isElsewhere() {
 		req.Pods = []core.PodID{}
@@ -36,13 +36,13 @@ func (s *Search) local() core.Query {
 
 // Fork returns the search for req, which is a copy of the request.
 func (s *Search) Fork(req *core.Query) Search {
-	return Search{Places: s.Places, Query: req, shunned: s.shunned}
+	return Search{Places: s.Places, Query: req, banned: s.banned}
 }
 
-// Spare claims a free slot at a destination that is under no suspicion, without waiting. It keeps within the spillover
+// ClaimSpare claims a free slot at a destination that is under no suspicion, without waiting. It keeps within the spillover
 // budgets, unless the request leaves another region, whose budget it still holds. queued means that requests wait here.
 // They have first call on the local pods, but may be unable to use a slot in another region.
-func (s *Search) Spare(now time.Time, queued bool) Place {
+func (s *Search) ClaimSpare(now time.Time, queued bool) Place {
 	s.Begin(now)
 	first := func() bool { return !queued && s.claimWorkingPod(now) }
 	second := func() bool { return s.mayLeave() && s.spillTo(now, s.leavesPeer, s.leaves, soonest.LocalTrouble) }

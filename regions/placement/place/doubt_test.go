@@ -17,10 +17,10 @@ func TestSpareLeavesOnlyLocalSlotsToTheQueue(t *testing.T) {
 		{true, []core.RegionID{"eu"}, "region eu"},
 		{true, nil, ""},
 	} {
-		places := &place.Places{Pool: podsOf(1, "a"), Spill: &elsewhere{room: c.room}, Guests: new(place.Guests)}
+		places := &place.Places{Pool: podsOf(1, "a"), Spill: &elsewhere{room: c.room}, SpilledIn: new(place.SpilledIn)}
 		search := place.Search{Places: places, Query: &core.Query{Request: core.Request{Model: llama}}}
 		got := ""
-		if to := search.Spare(epoch, c.queued); !to.None() {
+		if to := search.ClaimSpare(epoch, c.queued); !to.None() {
 			got = to.String()
 		}
 		if got != c.want {
@@ -32,15 +32,15 @@ func TestSpareLeavesOnlyLocalSlotsToTheQueue(t *testing.T) {
 func TestSpareExceedsBudgetsOnlyWhenLeavingAnotherRegion(t *testing.T) {
 	for _, stalled := range []bool{false, true} {
 		peers := &elsewhere{room: []core.RegionID{"ap"}}
-		places := &place.Places{Pool: podsOf(1, "a"), Spill: peers, Guests: new(place.Guests)}
+		places := &place.Places{Pool: podsOf(1, "a"), Spill: peers, SpilledIn: new(place.SpilledIn)}
 		search := place.Search{Places: places, Query: &core.Query{Request: core.Request{Model: llama}}}
-		if first := search.Spare(epoch, true); stalled {
-			search.Shun(first)
+		if first := search.ClaimSpare(epoch, true); stalled {
+			search.Ban(first)
 		} else {
 			search.Exclude(first.Region.Region()) // as after a refusal
 		}
 		peers.room = []core.RegionID{"eu"}
-		if to := search.Spare(epoch, true); to.None() || peers.must[1] != stalled {
+		if to := search.ClaimSpare(epoch, true); to.None() || peers.must[1] != stalled {
 			t.Errorf("stalled at a peer: %t; got %v, beyond the budgets: %v", stalled, to, peers.must)
 		}
 	}

@@ -9,7 +9,7 @@ func (s *Search) mayUsePeers() bool {
 
 // isElsewhere reports whether the local pods would accept the request and fail it, although another region can serve it.
 func (s *Search) isElsewhere() bool {
-	if s.Query.Version == 0 && len(s.Query.Not) == 0 {
+	if s.Query.Version == 0 && len(s.Query.ExcludedRegions) == 0 {
 		return false
 	}
 	return s.mayUsePeers() && s.Places.Spill.IsElsewhere(s.Query)
@@ -17,7 +17,7 @@ func (s *Search) isElsewhere() bool {
 
 // hasPortElsewhere reports whether another region has the API that the local pods lack, and is worth waiting for.
 func (s *Search) hasPortElsewhere() bool {
-	return s.mayUsePeers() && len(s.Query.Not) == 0 && s.Places.Spill.IsElsewhere(s.Query)
+	return s.mayUsePeers() && len(s.Query.ExcludedRegions) == 0 && s.Places.Spill.IsElsewhere(s.Query)
 }
 
 // isKnownElsewhere reports whether a model that the pool lacks is worth waiting for.

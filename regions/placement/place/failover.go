@@ -26,7 +26,7 @@ type failover struct {
 
 // mayLeave reports whether the request may go to another region because of failures here.
 func (s *Search) mayLeave() bool {
-	return s.mayUsePeers() && !s.Query.Aside
+	return s.mayUsePeers() && !s.Query.NoSlot
 }
 
 // podsWork reports whether a local pod evidently serves the request's model.
@@ -48,7 +48,7 @@ const peerPatience = 5 * time.Second
 // divert tries to lease a peer region instead of a local pod that is likely to fail the request, or to be stopped. If the peers are
 // full, the request waits for them only while no local pod works at all, or after one has failed it. decided is false if
 // the search should go on with the local pods.
-func (s *Search) divert(now time.Time) (verdict admit.Verdict, decided bool) {
+func (s *Search) divert(now time.Time) (verdict admit.TryResult, decided bool) {
 	emptying := s.Places.Emptying != nil && s.Places.Emptying.Load()
 	if !s.mayLeave() || !s.leaves && !emptying && !s.Places.Pool.ShouldDivert(now, s.Query.Model) {
 		return admit.Pass, false
@@ -71,7 +71,7 @@ func (s *Search) divert(now time.Time) (verdict admit.Verdict, decided bool) {
 // works while another region does. Without a director, its region can take 30 s to learn that.
 func (s *Search) sendsBack(now time.Time) bool {
 	req := s.Query
-	if s.leaves || req.Aside || pool.Pinned(*req) {
+	if s.leaves || req.NoSlot || pool.Pinned(*req) {
 		return s.leaves
 	}
 	return s.podsFail(now) && s.Places.Spill != nil && s.Places.Spill.HasWorkingTarget(now, *req)

@@ -27,7 +27,7 @@ type judgedPeers struct {
 
 func (p *judgedPeers) HasWorkingTarget(time.Time, core.Query) bool { return p.working }
 
-func TestSilentRegionSendsGuestsBack(t *testing.T) {
+func TestSilentRegionSendsSpilledRequestsBack(t *testing.T) {
 	for name, c := range map[string]struct {
 		diverts, working, peerWorks bool
 		want                        string
@@ -39,7 +39,7 @@ func TestSilentRegionSendsGuestsBack(t *testing.T) {
 	} {
 		places := &place.Places{Pool: judgedPods{podsOf(1, "a"), c.diverts, c.working}, Spill: &judgedPeers{working: c.peerWorks}}
 		s := &place.Search{Places: places, Query: &core.Query{Request: core.Request{Model: llama, From: "ap"}}}
-		if got := word(s.Try(epoch, admit.Line{}), s); got != c.want {
+		if got := word(s.Try(epoch, admit.QueueState{}), s); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
 		}
 	}
@@ -48,7 +48,7 @@ func TestSilentRegionSendsGuestsBack(t *testing.T) {
 func TestErrorWaitsForAFullPeerOnlyIfTheModelIsFailing(t *testing.T) {
 	for _, failing := range []bool{false, true} {
 		pods := judgedPods{podsOf(2, "a"), failing, true}
-		places := &place.Places{Pool: pods, Spill: &elsewhere{knows: []core.ModelName{llama}}, Guests: &place.Guests{}}
+		places := &place.Places{Pool: pods, Spill: &elsewhere{knows: []core.ModelName{llama}}, SpilledIn: &place.SpilledIn{}}
 		s := &place.Search{Places: places, Query: &core.Query{Request: core.Request{Model: llama}}}
 		s.Queued(epoch, 30*time.Second)
 		lease, _ := pods.Claim(epoch, *s.Query)
@@ -58,10 +58,10 @@ func TestErrorWaitsForAFullPeerOnlyIfTheModelIsFailing(t *testing.T) {
 		if !failing {
 			continue
 		}
-		if got := word(s.Try(at(4999), admit.Line{}), s); got != "pass" {
+		if got := word(s.Try(at(4999), admit.QueueState{}), s); got != "pass" {
 			t.Errorf("within 5 s: got %s, want a wait", got)
 		}
-		if got := word(s.Try(at(5000), admit.Line{}), s); got != "pod a" {
+		if got := word(s.Try(at(5000), admit.QueueState{}), s); got != "pod a" {
 			t.Errorf("after 5 s: got %s, want the local pod", got)
 		}
 	}

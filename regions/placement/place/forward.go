@@ -97,7 +97,7 @@ func (s *Search) handsBack(now time.Time, refusal pool.Refusal) bool {
 		return true
 	case refusal != pool.Full:
 		return s.Places.Spill.HasTarget(now, *req)
-	case HasState(&req.Request), IsDuplex(&req.Request), req.Same != core.Fingerprint{}:
+	case HasState(&req.Request), IsDuplex(&req.Request), req.Fingerprint != core.Fingerprint{}:
 		return false
 	default:
 		return !now.Before(s.staysUntil) && s.Places.Spill.HasRoom(now, *req)

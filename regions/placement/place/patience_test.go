@@ -32,7 +32,7 @@ func TestRequestWaitsWhilePodsWork(t *testing.T) {
 		"no pod":            {want: 30 * s},
 		"the pod dies":      {hangs: never, dies: 100 * s, want: 130 * s},
 		"the pod hangs":     {hangs: 100 * s, dies: never, want: 190 * s},
-		"no pod that fits":  {req: core.Query{Same: core.Fingerprint{Version: 7}}, hangs: never, dies: never, want: 30 * s},
+		"no pod that fits":  {req: core.Query{Fingerprint: core.Fingerprint{Version: 7}}, hangs: never, dies: never, want: 30 * s},
 		"a silent provider": {req: core.Query{LastResort: silentResort{}}, hangs: never, dies: never, want: 30 * s},
 	} {
 		virtualtime.Test(t, func(t *testing.T) {
@@ -40,9 +40,9 @@ func TestRequestWaitsWhilePodsWork(t *testing.T) {
 			began, pods, o := time.Now(), podsOf(1, "a"), admit.DefaultOptions()
 			o.MaxWait, c.req.Model = c.queueWait, llama
 			running, _ := pods.Claim(began, core.Query{Request: core.Request{Model: llama}})
-			search := &place.Search{Places: &place.Places{Pool: pods}, Query: &c.req, Rest: never, BusyWait: o.BusyWaitLimit(c.req.Request)}
+			search := &place.Search{Places: &place.Places{Pool: pods}, Query: &c.req, ResumeWait: never, BusyWait: o.BusyWaitLimit(c.req.Request)}
 			search.Begin(began)
-			err := admit.New(o).Enter(t.Context(), search.Queued(began, o.WaitLimit(c.req.Request)), began, func(now time.Time, line admit.Line) admit.Verdict {
+			err := admit.New(o).Enter(t.Context(), search.Queued(began, o.WaitLimit(c.req.Request)), began, func(now time.Time, line admit.QueueState) admit.TryResult {
 				if now.Sub(began) < c.hangs {
 					running.Progress().Mark()
 				}
@@ -63,7 +63,7 @@ func TestLongExpectedWaitRefusesOnlyWithoutProgress(t *testing.T) {
 	busy.Claim(epoch, core.Query{Request: core.Request{Model: llama}})
 	gone.SetChecks(epoch, "a", llama, verdict.Checks{Finding: verdict.NotReady})
 	for pods, refuses := range map[*pool.Pool]bool{busy: false, gone: true} {
-		lines := admit.NewLines(admit.DefaultOptions())
+		lines := admit.NewQueues(admit.DefaultOptions())
 		var err error
 		for _, now := range []time.Time{epoch, at(40_000)} {
 			s := &place.Search{Places: &place.Places{Pool: pods}, Query: &core.Query{Request: core.Request{Model: llama}}, BusyWait: time.Hour}

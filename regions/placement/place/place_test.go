@@ -57,7 +57,7 @@ func (e *elsewhere) HasTarget(_ time.Time, req core.Query) bool { return e.Knows
 
 func (e *elsewhere) Spill(_ time.Time, req core.Query, must bool) (place.SpillLease, bool) {
 	e.must = append(e.must, must)
-	if len(e.room) == 0 || slices.Contains(req.Not, e.room[0]) {
+	if len(e.room) == 0 || slices.Contains(req.ExcludedRegions, e.room[0]) {
 		return nil, false
 	}
 	to := region(e.room[0])
@@ -80,7 +80,7 @@ func (r region) Endpoint() core.Endpoint {
 }
 func (r region) Done(time.Time, core.Outcome) {}
 
-func word(v admit.Verdict, s *place.Search) string {
+func word(v admit.TryResult, s *place.Search) string {
 	switch v {
 	case admit.Wait:
 		return "wait"
@@ -102,13 +102,13 @@ func TestSingleAttempt(t *testing.T) {
 	}
 	full := func() place.Spiller { return &elsewhere{knows: []core.ModelName{llama}} }
 	none := func() place.Spiller { return nil }
-	long := admit.Line{Waiting: 9, Overflow: true}
+	long := admit.QueueState{Waiting: 9, Overflow: true}
 	for what, c := range map[string]struct {
 		slots int // of the only pod; without one 0
 		busy  bool
 		spill func() place.Spiller
 		req   core.Query
-		line  admit.Line
+		line  admit.QueueState
 		guest core.RegionID // source of a running spilled-in request
 		want  string
 		known bool
@@ -138,12 +138,12 @@ func TestSingleAttempt(t *testing.T) {
 		if c.busy {
 			pods.Claim(epoch, core.Query{Request: core.Request{Model: llama}})
 		}
-		guests := &place.Guests{}
+		guests := &place.SpilledIn{}
 		if c.guest != "" {
 			guests.Count(epoch, &core.Request{Model: llama, From: c.guest}, 1)
 		}
 		c.req.Model = llama
-		s := place.Search{Places: &place.Places{Pool: pods, Spill: c.spill(), Guests: guests}, Query: &c.req, Rest: time.Second}
+		s := place.Search{Places: &place.Places{Pool: pods, Spill: c.spill(), SpilledIn: guests}, Query: &c.req, ResumeWait: time.Second}
 		s.Begin(epoch)
 		if got := word(s.Try(epoch, c.line), &s); got != c.want || s.Known() != c.known {
 			t.Errorf("%s: %s, known %v, want %s, %v", what, got, s.Known(), c.want, c.known)
@@ -193,11 +193,11 @@ func TestARequestOverTime(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			req := core.Query{Request: core.Request{Model: llama}}
 			if c.same {
-				req.Same = core.Fingerprint{Version: 7}
+				req.Fingerprint = core.Fingerprint{Version: 7}
 			}
 			s := place.Search{
-				Places: &place.Places{Pool: podsOf(8, c.pods...), Spill: &elsewhere{room: c.room, knows: []core.ModelName{llama}}, Guests: &place.Guests{}},
-				Query:  &req, Rest: time.Second,
+				Places: &place.Places{Pool: podsOf(8, c.pods...), Spill: &elsewhere{room: c.room, knows: []core.ModelName{llama}}, SpilledIn: &place.SpilledIn{}},
+				Query:  &req, ResumeWait: time.Second,
 			}
 			s.Begin(at(0))
 			for _, step := range c.steps {
@@ -207,7 +207,7 @@ func TestARequestOverTime(t *testing.T) {
 				case "begin":
 					s.Begin(now)
 				case "try":
-					got = word(s.Try(now, admit.Line{}), &s)
+					got = word(s.Try(now, admit.QueueState{}), &s)
 				case "lost", "cut":
 					s.Avoid(core.PodID(pod), verb == "cut")
 				case "renew":
@@ -230,18 +230,18 @@ func TestARequestOverTime(t *testing.T) {
 func TestSpillIsForcedWithoutLocalPods(t *testing.T) {
 	there := &elsewhere{knows: []core.ModelName{llama}}
 	pods := podsOf(1, "a")
-	s := place.Search{Places: &place.Places{Pool: pods, Spill: there, Guests: &place.Guests{}}, Query: &core.Query{Request: core.Request{Model: llama}}}
+	s := place.Search{Places: &place.Places{Pool: pods, Spill: there, SpilledIn: &place.SpilledIn{}}, Query: &core.Query{Request: core.Request{Model: llama}}}
 	pods.Claim(epoch, *s.Query)
 	s.Begin(epoch)
 	if s.Podless() {
 		t.Error("no pod, though there was no try and one is busy")
 	}
-	s.Try(epoch, admit.Line{Overflow: true})
+	s.Try(epoch, admit.QueueState{Overflow: true})
 	if s.Podless() {
 		t.Error("no pod, though one is busy")
 	}
 	pods.SetChecks(epoch, "a", llama, verdict.Checks{Finding: verdict.NotReady})
-	s.Try(epoch, admit.Line{})
+	s.Try(epoch, admit.QueueState{})
 	if !s.Podless() || !slices.Equal(there.must, []bool{false, true}) {
 		t.Errorf("podless %v, called with must %v", s.Podless(), there.must)
 	}
@@ -251,7 +251,7 @@ func TestSpillIsForcedWithoutLocalPods(t *testing.T) {
 }
 
 func TestSpilledInRequestsOverTime(t *testing.T) {
-	var g place.Guests
+	var g place.SpilledIn
 	for i, step := range []struct {
 		at     int
 		from   core.RegionID
@@ -282,7 +282,7 @@ func TestQueuedRequestKeepsTryingOtherRegions(t *testing.T) {
 		t.Fatal(refusal)
 	}
 	peers := &elsewhere{room: []core.RegionID{"eu", "ap", "us"}, knows: []core.ModelName{llama}}
-	s := place.Search{Places: &place.Places{Pool: pods, Spill: peers, Guests: &place.Guests{}}, Query: &req}
+	s := place.Search{Places: &place.Places{Pool: pods, Spill: peers, SpilledIn: &place.SpilledIn{}}, Query: &req}
 	for _, step := range []struct {
 		ms       int
 		overflow bool
@@ -295,7 +295,7 @@ func TestQueuedRequestKeepsTryingOtherRegions(t *testing.T) {
 		{1001, true, "region us"},
 	} {
 		s.Begin(at(step.ms))
-		if got := word(s.Try(at(step.ms), admit.Line{Overflow: step.overflow}), &s); got != step.want {
+		if got := word(s.Try(at(step.ms), admit.QueueState{Overflow: step.overflow}), &s); got != step.want {
 			t.Errorf("%+v: got %q", step, got)
 		}
 	}

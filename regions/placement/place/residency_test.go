@@ -17,15 +17,15 @@ type unlabelled struct {
 }
 
 func (u *unlabelled) Spill(_ time.Time, req core.Query, _ bool) (place.SpillLease, bool) {
-	return region("us"), u.open && req.Residency == "" && len(req.Only) == 0
+	return region("us"), u.open && req.Residency == "" && len(req.AllowedRegions) == 0
 }
 
 func TestRestrictedRequestDoesNotKeepOthersFromSpillingOver(t *testing.T) {
-	for _, first := range []core.Query{{Request: core.Request{Model: llama, Residency: "eu"}}, {Request: core.Request{Model: llama, Key: "bound", Only: []core.RegionID{"eu"}}}} {
+	for _, first := range []core.Query{{Request: core.Request{Model: llama, Residency: "eu"}}, {Request: core.Request{Model: llama, Key: "bound", AllowedRegions: []core.RegionID{"eu"}}}} {
 		peer := new(unlabelled)
-		places := &place.Places{Pool: podsOf(1, "a"), Spill: peer, Guests: new(place.Guests)}
+		places := &place.Places{Pool: podsOf(1, "a"), Spill: peer, SpilledIn: new(place.SpilledIn)}
 		places.Pool.Claim(epoch, core.Query{Request: core.Request{Model: llama}})
-		queues := admit.NewLines(admit.DefaultOptions())
+		queues := admit.NewQueues(admit.DefaultOptions())
 		var last *place.Search
 		for i, req := range []core.Query{first, {Request: core.Request{Model: llama, Key: first.Key}}} {
 			last = &place.Search{Places: places, Query: &req}

@@ -38,7 +38,7 @@ func (s *Search) claimResort(now time.Time) bool {
 
 func (s *Search) askNextRegion(now time.Time) bool {
 	req := *s.Query
-	req.Not = slices.Concat(req.Not, s.asked)
+	req.ExcludedRegions = slices.Concat(req.ExcludedRegions, s.asked)
 	lease, ok := s.Places.Spill.Spill(now, req, true)
 	if !ok {
 		lease, ok = s.askLastCopy(now, req)

@@ -29,7 +29,7 @@ type overBudget struct {
 
 func (o overBudget) Spill(_ time.Time, req core.Query, must bool) (place.SpillLease, bool) {
 	for _, id := range o.ids {
-		if must && !slices.Contains(req.Not, core.RegionID(id)) {
+		if must && !slices.Contains(req.ExcludedRegions, core.RegionID(id)) {
 			return region(id), true
 		}
 	}
@@ -38,16 +38,16 @@ func (o overBudget) Spill(_ time.Time, req core.Query, must bool) (place.SpillLe
 
 func TestEveryRegionIsAskedBeforeTheLastResort(t *testing.T) {
 	free := room(1)
-	places := &place.Places{Pool: podsOf(1, "a"), Spill: overBudget{ids: []string{"x", "y", "z"}}, Guests: new(place.Guests)}
+	places := &place.Places{Pool: podsOf(1, "a"), Spill: overBudget{ids: []string{"x", "y", "z"}}, SpilledIn: new(place.SpilledIn)}
 	places.Pool.Claim(epoch, core.Query{Request: core.Request{Model: llama}})
 	s := &place.Search{Places: places, Query: &core.Query{Request: core.Request{Model: llama}, LastResort: &free}}
-	if s.Try(epoch, admit.Line{}) == admit.Done {
+	if s.Try(epoch, admit.QueueState{}) == admit.Done {
 		t.Fatal("the request left a short queue")
 	}
 	for i, want := range []string{"region x", "region y", "region z", "nowhere"} {
 		now := at(2000 * i) // slow refusals must not start the round again
 		s.Begin(now)
-		verdict := s.Try(now, admit.Line{Overflow: true})
+		verdict := s.Try(now, admit.QueueState{Overflow: true})
 		if to, _ := s.Found(); verdict != admit.Done || to.String() != want || s.Resorted() != (want == "nowhere") {
 			t.Fatalf("went to %s, want %s", to, want)
 		}
@@ -56,9 +56,9 @@ func TestEveryRegionIsAskedBeforeTheLastResort(t *testing.T) {
 
 func TestLastResortIsReachedPastOtherRequestsInOrder(t *testing.T) {
 	free := room(0)
-	places := &place.Places{Pool: podsOf(1, "a"), Guests: new(place.Guests)}
+	places := &place.Places{Pool: podsOf(1, "a"), SpilledIn: new(place.SpilledIn)}
 	places.Pool.Claim(epoch, core.Query{Request: core.Request{Model: llama}})
-	queues := admit.NewLines(admit.DefaultOptions())
+	queues := admit.NewQueues(admit.DefaultOptions())
 	offer := func(ms int, last core.LastResort) *place.Search {
 		s := &place.Search{Places: places, Query: &core.Query{Request: core.Request{Model: llama}, LastResort: last}}
 		if _, err := queues.Offer(at(ms), admit.NewEntry(s.Query), at(ms), s.Try, func(time.Time, error) {}); err != nil {
@@ -78,10 +78,10 @@ func TestLastResortIsReachedPastOtherRequestsInOrder(t *testing.T) {
 }
 
 func TestLastResortIsReachedWhenAQuickQueueStops(t *testing.T) {
-	queues := admit.NewLines(admit.DefaultOptions())
+	queues := admit.NewQueues(admit.DefaultOptions())
 	for ms := range 10 {
 		verdict := admit.Wait
-		try := func(time.Time, admit.Line) admit.Verdict { return verdict }
+		try := func(time.Time, admit.QueueState) admit.TryResult { return verdict }
 		if _, err := queues.Offer(at(ms), admit.Entry{Request: core.Request{Model: llama}}, at(ms), try, func(time.Time, error) {}); err != nil {
 			t.Fatal(err)
 		}

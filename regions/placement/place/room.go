@@ -34,8 +34,8 @@ func (s *Search) announce(now time.Time) bool {
 }
 
 // TryRoom implements [admit.Try]. It returns Done once the request has room here, or has a destination elsewhere.
-func (s *Search) TryRoom(now time.Time, line admit.Line) admit.Verdict {
-	if line.Behind {
+func (s *Search) TryRoom(now time.Time, queue admit.QueueState) admit.TryResult {
+	if queue.Behind {
 		return admit.Wait
 	}
 	advice := s.advice(now)
@@ -48,9 +48,9 @@ func (s *Search) TryRoom(now time.Time, line admit.Line) admit.Verdict {
 	switch {
 	case choice.Region != nil && isDue && s.leaseChoice(now, choice):
 		return admit.Done
-	case choice.Region != nil && choice.Region.Holds && line.MayHold:
+	case choice.Region != nil && choice.Region.HasConversation && queue.MayHold:
 		return admit.Hold
-	case advice.Held && line.Overflow && s.resort(now):
+	case advice.Held && queue.Overflow && s.resort(now):
 		return admit.Done
 	case advice.Held && !s.mustLeave(now):
 		return admit.Hold
@@ -101,5 +101,5 @@ func (s *Search) avoided(now time.Time) []core.RegionID {
 	if s.Query.Announced != 0 {
 		ruledOut = s.advice(now).Avoided
 	}
-	return slices.Concat(s.Query.Not, s.Places.Guests.From(now, s.Query.Model), ruledOut)
+	return slices.Concat(s.Query.ExcludedRegions, s.Places.SpilledIn.From(now, s.Query.Model), ruledOut)
 }

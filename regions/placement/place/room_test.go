@@ -25,8 +25,8 @@ func TestConversationWithoutRoomMovesAndStays(t *testing.T) {
 	pods := podsOf(8, "a")
 	pods.SetFacts(epoch, "a", llama, core.Facts{CacheTokens: 150_000, At: epoch})
 	peers := &roomyElsewhere{idleEU("eu", "eu")}
-	peers.target.Helps = false
-	places := &place.Places{Pool: pods, Spill: peers, Guests: new(place.Guests)}
+	peers.target.IsHelper = false
+	places := &place.Places{Pool: pods, Spill: peers, SpilledIn: new(place.SpilledIn)}
 	for i, turn := range []struct {
 		conversation string
 		second       int
@@ -47,11 +47,11 @@ func TestConversationWithoutRoomMovesAndStays(t *testing.T) {
 		s.Begin(now)
 		s.Announce(now)
 		s.Queued(now, time.Minute)
-		for s.TryRoom(now, admit.Line{MayHold: true}) == admit.Hold {
+		for s.TryRoom(now, admit.QueueState{MayHold: true}) == admit.Hold {
 			now = now.Add(time.Second)
 		}
 		if to, _ := s.Found(); to.None() {
-			s.Try(now, admit.Line{})
+			s.Try(now, admit.QueueState{})
 		}
 		s.Conclude(now)
 		to, _ := s.Found()
@@ -73,14 +73,14 @@ func TestOutageEndsAWaitForRoomOnlyIfARegionCanServe(t *testing.T) {
 	peers := &elsewhere{knows: []core.ModelName{llama}}
 	s := &place.Search{Places: &place.Places{Pool: pods, Spill: peers}, Query: longPrompt("b", 0)}
 	s.Announce(epoch)
-	if s.TryRoom(epoch, admit.Line{}) != admit.Hold {
+	if s.TryRoom(epoch, admit.QueueState{}) != admit.Hold {
 		t.Error("the wait ends although the pod is only reading a prompt")
 	}
 	peers.knows = nil
 	pods.SetChecks(epoch, "a", llama, verdict.Checks{Finding: verdict.NotReady})
-	alone := s.TryRoom(at(1000), admit.Line{})
+	alone := s.TryRoom(at(1000), admit.QueueState{})
 	peers.knows = []core.ModelName{llama}
-	if inFleet := s.TryRoom(at(2000), admit.Line{}); alone != admit.Hold || inFleet != admit.Done {
+	if inFleet := s.TryRoom(at(2000), admit.QueueState{}); alone != admit.Hold || inFleet != admit.Done {
 		t.Errorf("verdict %d alone, and %d in a fleet", alone, inFleet)
 	}
 }

@@ -18,14 +18,14 @@ const RouteWait = 250 * time.Millisecond
 // not down. If there is none, it returns "", and wait reports whether the request should wait for one to return.
 func ChooseRegion(route []core.RegionID, down func(core.RegionID) bool, req *core.Query) (chosen core.RegionID, wait bool) {
 	for _, id := range route {
-		if slices.Contains(req.Not, id) || len(req.Only) > 0 && !slices.Contains(req.Only, id) {
+		if slices.Contains(req.ExcludedRegions, id) || len(req.AllowedRegions) > 0 && !slices.Contains(req.AllowedRegions, id) {
 			continue
 		}
 		if !down(id) {
 			return id, false
 		}
 		// If a region has refused the request, the client's own network works, and the others are really lost.
-		wait = len(req.Not) == 0
+		wait = len(req.ExcludedRegions) == 0
 	}
 	return "", wait
 }

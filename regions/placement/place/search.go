@@ -20,8 +20,8 @@ type Places struct {
 	Pool Pool
 	// Spill supplies peer regions when Pool has no slot. Nil disables spillover.
 	Spill Spiller
-	// Guests tracks the requests that other regions have spilled over to this one.
-	Guests *Guests
+	// SpilledIn tracks the requests that other regions have spilled over to this one.
+	SpilledIn *SpilledIn
 	// Emptying, while true, makes requests prefer other regions. It may be nil.
 	Emptying *atomic.Bool
 }
@@ -53,9 +53,9 @@ type Search struct {
 	Places *Places
 	// Query holds the request to place, and the destinations that are left for it.
 	Query *core.Query
-	// Rest is how long a resumed request waits while no pod is available that has the same model
+	// ResumeWait is how long a resumed request waits while no pod is available that has the same model
 	// fingerprint (version and configuration) as the lost pod.
-	Rest time.Duration
+	ResumeWait time.Duration
 	// BusyWait, if not zero, is how long the request may wait in all while its pods are working.
 	BusyWait time.Duration
 
@@ -63,8 +63,8 @@ type Search struct {
 	lastSpill time.Time  // time of the latest one
 	again     core.PodID // pod that failed on a reused connection and may be healthy
 	known     bool       // some region has the model
-	// shunned holds the pods that the request has left as stalled, or is too long for. Forks share it, so it is never modified.
-	shunned []core.PodID
+	// banned holds the pods that the request has left as stalled, or is too long for. Forks share it, so it is never modified.
+	banned []core.PodID
 
 	text soonest.Text // set when the request is counted
 
@@ -101,7 +101,7 @@ func (s *Search) Begin(now time.Time) {
 // takesAnyPod reports whether the request rules out none of its model's pods.
 func (s *Search) takesAnyPod() bool {
 	req := s.Query
-	return len(req.Tried) == 0 && s.shunned == nil && req.Pods == nil && req.Version == 0
+	return len(req.Tried) == 0 && s.banned == nil && req.Pods == nil && req.Version == 0
 }
 
 // Futile reports whether no pod of this region could serve the request however long it
@@ -136,8 +136,8 @@ func (s *Search) CanSpill(now time.Time) bool {
 // Exclude rules out a region that can never serve the request. Another region may be
 // tried at once in its place.
 func (s *Search) Exclude(region core.RegionID) {
-	if !slices.Contains(s.Query.Not, region) {
-		s.Query.Not = append(slices.Clip(s.Query.Not), region)
+	if !slices.Contains(s.Query.ExcludedRegions, region) {
+		s.Query.ExcludedRegions = append(slices.Clip(s.Query.ExcludedRegions), region)
 		s.spills--
 	}
 }
@@ -145,15 +145,15 @@ func (s *Search) Exclude(region core.RegionID) {
 // claimTerms are the exceptions that apply to one claim on a pod.
 type claimTerms struct {
 	mayHold bool // the pool may tell the request to wait for a full pod that has its prompt cached
-	isOwed  bool // see [core.Query.Owed]
+	isOwed  bool // see [core.Query.MayExceedLimit]
 }
 
 // claim tries to lease a local pod.
 func (s *Search) claim(now time.Time, terms claimTerms) pool.Refusal {
 	req := s.Query
 	local := s.local()
-	local.Owed = terms.isOwed
-	if isContinuation := req.Same != (core.Fingerprint{}); terms.mayHold && !isContinuation {
+	local.MayExceedLimit = terms.isOwed
+	if isContinuation := req.Fingerprint != (core.Fingerprint{}); terms.mayHold && !isContinuation {
 		local.HeldSince = cmp.Or(s.heldSince, now)
 	}
 	lease, refusal := s.Places.Pool.Claim(now, local)
@@ -162,7 +162,7 @@ func (s *Search) claim(now time.Time, terms claimTerms) pool.Refusal {
 		req.Tried = slices.DeleteFunc(slices.Clone(req.Tried), func(id core.PodID) bool { return id == s.again })
 		s.again = ""
 		local = s.local()
-		local.Owed = terms.isOwed
+		local.MayExceedLimit = terms.isOwed
 		lease, refusal = s.Places.Pool.Claim(now, local)
 	}
 	if refusal == pool.AllTried && now.Sub(s.begun) >= retryFailedAfter {
@@ -192,7 +192,7 @@ func (s *Search) spill(now time.Time, must bool, reason soonest.Reason) bool {
 func (s *Search) spillTo(now time.Time, must, back bool, reason soonest.Reason) bool {
 	req := *s.Query
 	if !back {
-		req.Not = s.avoided(now)
+		req.ExcludedRegions = s.avoided(now)
 	}
 	return s.leaseRegion(now, req, must, reason)
 }
@@ -213,7 +213,7 @@ func (s *Search) leased(now time.Time, lease SpillLease, reason soonest.Reason) 
 
 // refuse ends the search without a destination. A model that another region has is reported as
 // unavailable rather than unknown.
-func (s *Search) refuse(why pool.Refusal) admit.Verdict {
+func (s *Search) refuse(why pool.Refusal) admit.TryResult {
 	if why == pool.UnknownModel && s.isKnownElsewhere() {
 		why = pool.NoPod
 	}
@@ -277,8 +277,8 @@ func (s *Search) Renew() {
 	s.comparedRegions = false
 	s.announced = time.Time{}
 	s.heldSince = time.Time{}
-	s.leaves, s.shunned = false, nil
-	s.Query.Tried, s.Query.Same = nil, core.Fingerprint{}
+	s.leaves, s.banned = false, nil
+	s.Query.Tried, s.Query.Fingerprint = nil, core.Fingerprint{}
 }
 
 // Probed records that a short request has succeeded which precedes a continuation. That one gets the full wait and all

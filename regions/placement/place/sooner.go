@@ -37,17 +37,17 @@ func (s *Search) leaveOnArrival(now time.Time) bool {
 }
 
 // leaveQueueIfSooner compares the regions for a request that waits for the full local pods. It reports whether it has leased another.
-func (s *Search) leaveQueueIfSooner(now time.Time, line admit.Line) bool {
+func (s *Search) leaveQueueIfSooner(now time.Time, queue admit.QueueState) bool {
 	if !s.maySpillNow(now) {
 		return false
 	}
 	interval := s.Places.Pool.SlotInterval(s.Query.Model)
-	if isNew := line.Ahead > 0; isNew {
-		return s.leaveIfSooner(now, time.Duration(line.Ahead+1)*interval, true)
+	if isNew := queue.Ahead > 0; isNew {
+		return s.leaveIfSooner(now, time.Duration(queue.Ahead+1)*interval, true)
 	}
 	// A request at the front leaves only for a free slot: in another queue it would wait a second time. It shortens the wait of
 	// all others, so the whole queue counts. The wait so far corrects an estimate that is missing or too low.
-	return s.leaveIfSooner(now, max(time.Duration(max(1, line.Waiting))*interval, now.Sub(s.begun)), false)
+	return s.leaveIfSooner(now, max(time.Duration(max(1, queue.Waiting))*interval, now.Sub(s.begun)), false)
 }
 
 // leaveIfSooner tries to lease the region in which the request would finish soonest, given its wait for a local slot.
@@ -87,18 +87,18 @@ func (s *Search) compare(now time.Time, wait time.Duration, mayQueue bool) soone
 		home.Keeps = s.Places.Spill.MarkKeepers(s.Query.Model, req.Text, home, targets, !s.counted)
 	}
 	s.countOnce(now, soonest.ReliesOnCache(&home, targets))
-	s.describeGuests(now, targets)
+	s.describeOrigins(now, targets)
 	return soonest.Choose(&req, &home, targets)
 }
 
 // countOnce records a request of the region's own clients. Requests of low priority move no clients, so they do not count.
 func (s *Search) countOnce(now time.Time, reliesOnCache bool) {
 	req, peers := s.Query, s.Places.Spill
-	if s.counted || peers == nil || isSpilledIn(&req.Request) || req.Aside || req.Class < core.ClassNormal {
+	if s.counted || peers == nil || isSpilledIn(&req.Request) || req.NoSlot || req.Class < core.ClassNormal {
 		return
 	}
 	s.counted = true
-	peers.CountRequest(now, req, soonest.Sample{Network: core.TagOf(req.Client), IsPortable: s.mayChooseRegion(), ReliesOnCache: reliesOnCache})
+	peers.CountRequest(now, req, soonest.Sample{Network: core.TagOf(req.Client), CanForward: s.mayChooseRegion(), ReliesOnCache: reliesOnCache})
 }
 
 func (s *Search) describeCaches(now time.Time, req *soonest.Request, home *soonest.Region, targets []soonest.Region) {
@@ -123,7 +123,7 @@ func (s *Search) describeLoad(now time.Time, home *soonest.Region, targets []soo
 	if req.Streams && !home.Continues {
 		home.Backlog = max(home.Backlog, s.Places.Pool.Backlog(now, req.Model, 0))
 	}
-	mayGain := func(t soonest.Region) bool { return t.Helps || t.Relieves || t.Cached > home.Cached }
+	mayGain := func(t soonest.Region) bool { return t.IsHelper || t.HasCacheRoom || t.Cached > home.Cached }
 	if home.Wait > 0 || home.Backlog > 0 || slices.ContainsFunc(targets, mayGain) {
 		requests, count, service := s.Places.Pool.Occupancy(now, req.Model)
 		home.Requests = float64(requests)
@@ -147,12 +147,12 @@ func (s *Search) describeRoom(now time.Time, req *soonest.Request, home *soonest
 				target.Room = room.Room
 			}
 		}
-		target.Relieves = slices.Contains(advice.Roomy, target.ID)
+		target.HasCacheRoom = slices.Contains(advice.Roomy, target.ID)
 		target.Barred = slices.Contains(advice.Avoided, target.ID)
 		if target.ID == advice.Moved && !target.Continues { // another agent has sent the latest turn
 			target.Cached, target.Continues = req.PromptBytes, true
 		}
-		target.Holds = target.ID == advice.Moved && s.mayFollow(now, &advice)
+		target.HasConversation = target.ID == advice.Moved && s.mayFollow(now, &advice)
 	}
 	if advice.Held {
 		req.IsHeld = true
@@ -160,24 +160,24 @@ func (s *Search) describeRoom(now time.Time, req *soonest.Request, home *soonest
 	}
 }
 
-// describeGuests rules out the regions that have just overflowed to this one, unless their reported load decides. Requests that two
+// describeOrigins rules out the regions that have just overflowed to this one, unless their reported load decides. Requests that two
 // regions exchange say nothing about their demand, so those cancel out.
-func (s *Search) describeGuests(now time.Time, targets []soonest.Region) {
-	senders := s.Places.Guests.From(now, s.Query.Model)
+func (s *Search) describeOrigins(now time.Time, targets []soonest.Region) {
+	senders := s.Places.SpilledIn.From(now, s.Query.Model)
 	for i := range targets {
 		target := &targets[i]
-		if !target.Helps && !target.Relieves && !target.Holds && slices.Contains(senders, target.ID) {
+		if !target.IsHelper && !target.HasCacheRoom && !target.HasConversation && slices.Contains(senders, target.ID) {
 			target.Barred = true
 		}
 		if target.Sent > 0 {
-			target.Sent = max(0, target.Sent-float64(s.Places.Guests.countFrom(s.Query.Model, target.ID)))
+			target.Sent = max(0, target.Sent-float64(s.Places.SpilledIn.countFrom(s.Query.Model, target.ID)))
 		}
 	}
 }
 
 func (s *Search) leaseChoice(now time.Time, choice soonest.Choice) bool {
-	if to := choice.Region; to.HasSlot || to.Holds {
-		return s.leaseAt(now, to.ID, to.Holds, choice.Reason)
+	if to := choice.Region; to.HasSlot || to.HasConversation {
+		return s.leaseAt(now, to.ID, to.HasConversation, choice.Reason)
 	}
 	lease, ok := s.Places.Spill.Join(now, *s.Query, choice.Region.ID)
 	if ok {
@@ -190,6 +190,6 @@ func (s *Search) leaseChoice(now time.Time, choice soonest.Choice) bool {
 // leaseAt tries to lease a slot in one of the request's targets.
 func (s *Search) leaseAt(now time.Time, region core.RegionID, must bool, reason soonest.Reason) bool {
 	req := *s.Query
-	req.Only = []core.RegionID{region}
+	req.AllowedRegions = []core.RegionID{region}
 	return s.leaseRegion(now, req, must, reason)
 }

@@ -23,12 +23,12 @@ type comparedPeer struct {
 func idleEU(room ...core.RegionID) *comparedPeer {
 	return &comparedPeer{
 		elsewhere: elsewhere{room: room},
-		target:    soonest.Region{ID: "eu", RTT: 70 * time.Millisecond, Pods: 1, HasSlot: true, MayQueue: true, Helps: true},
+		target:    soonest.Region{ID: "eu", RTT: 70 * time.Millisecond, Pods: 1, HasSlot: true, MayQueue: true, IsHelper: true},
 	}
 }
 
 func (p *comparedPeer) Targets(_ time.Time, req *core.Query, into []soonest.Region) ([]soonest.Region, bool) {
-	if slices.Contains(req.Not, p.target.ID) {
+	if slices.Contains(req.ExcludedRegions, p.target.ID) {
 		return into, true
 	}
 	return append(into, p.target), true
@@ -39,7 +39,7 @@ func (*comparedPeer) Join(_ time.Time, _ core.Query, id core.RegionID) (*place.Q
 }
 
 func (p *comparedPeer) CountRequest(_ time.Time, req *core.Query, sample soonest.Sample) {
-	p.portable = append(p.portable, sample.IsPortable && !slices.Contains(req.Not, p.target.ID))
+	p.portable = append(p.portable, sample.CanForward && !slices.Contains(req.ExcludedRegions, p.target.ID))
 }
 
 // crowdedPods reports a large batch, and frees a slot each second.
@@ -64,17 +64,17 @@ func TestOnlyAPortableRequestLeavesForAFasterBatch(t *testing.T) {
 		"the region is full":  {core.Query{Request: core.Request{Replayable: true}}, nil, "pod a", []bool{true}},
 		"a stored response":   {core.Query{Request: core.Request{Replayable: true, State: stored}}, room, "pod a", []bool{false}},
 		"not repeatable":      {core.Query{}, room, "pod a", []bool{false}},
-		"without a target":    {core.Query{Request: core.Request{Replayable: true}, Not: room}, room, "pod a", []bool{false}},
+		"without a target":    {core.Query{Request: core.Request{Replayable: true}, ExcludedRegions: room}, room, "pod a", []bool{false}},
 		"from another region": {core.Query{Request: core.Request{Replayable: true, From: "ap"}}, room, "pod a", nil},
 	} {
 		c.req.Model = llama
 		c.req.PromptBytes = 80_000
 		peer := idleEU(c.room...)
-		places := &place.Places{Pool: crowdedPods{podsOf(8, "a")}, Spill: peer, Guests: new(place.Guests)}
+		places := &place.Places{Pool: crowdedPods{podsOf(8, "a")}, Spill: peer, SpilledIn: new(place.SpilledIn)}
 		s := &place.Search{Places: places, Query: &c.req}
 		for i, want := range []string{c.want, "pod a"} { // a retry stays here
 			s.Begin(epoch)
-			if got := word(s.Try(epoch, admit.Line{}), s); got != want || (s.Reason() == "faster-batch") != (want == "region eu") {
+			if got := word(s.Try(epoch, admit.QueueState{}), s); got != want || (s.Reason() == "faster-batch") != (want == "region eu") {
 				t.Errorf("%s, attempt %d: got %s (%s), want %s", name, i+1, got, s.Reason(), want)
 			}
 		}
@@ -86,21 +86,21 @@ func TestOnlyAPortableRequestLeavesForAFasterBatch(t *testing.T) {
 
 func TestOnlyANewRequestJoinsAShorterQueue(t *testing.T) {
 	for name, c := range map[string]struct {
-		line admit.Line
+		line admit.QueueState
 		want string
 	}{
-		"behind a short queue":      {admit.Line{Waiting: 2, Ahead: 2, Behind: true}, "wait"},
-		"behind a long queue":       {admit.Line{Waiting: 20, Ahead: 20, Behind: true}, "region eu"},
-		"behind a flood":            {admit.Line{Waiting: 80, Ahead: 80, Behind: true}, "wait"},
-		"ahead of another's queue":  {admit.Line{Waiting: 20, Ahead: 1, Behind: true}, "wait"},
-		"at the front of the queue": {admit.Line{Waiting: 20, Overflow: true}, "wait"},
+		"behind a short queue":      {admit.QueueState{Waiting: 2, Ahead: 2, Behind: true}, "wait"},
+		"behind a long queue":       {admit.QueueState{Waiting: 20, Ahead: 20, Behind: true}, "region eu"},
+		"behind a flood":            {admit.QueueState{Waiting: 80, Ahead: 80, Behind: true}, "wait"},
+		"ahead of another's queue":  {admit.QueueState{Waiting: 20, Ahead: 1, Behind: true}, "wait"},
+		"at the front of the queue": {admit.QueueState{Waiting: 20, Overflow: true}, "wait"},
 	} {
 		pods, peer := podsOf(1, "a"), idleEU()
 		if !c.line.Behind { // a request that is behind others must leave even a free slot to them
 			pods.Claim(epoch, core.Query{Request: core.Request{Model: llama}})
 		}
 		peer.target.HasSlot, peer.target.Requests, peer.target.Wait = false, 40, 2*time.Second
-		places := &place.Places{Pool: crowdedPods{pods}, Spill: peer, Guests: new(place.Guests)}
+		places := &place.Places{Pool: crowdedPods{pods}, Spill: peer, SpilledIn: new(place.SpilledIn)}
 		s := &place.Search{Places: places, Query: &core.Query{Request: core.Request{Model: llama, Replayable: true}}}
 		s.Begin(epoch)
 		if got := word(s.Try(epoch, c.line), s); got != c.want {
@@ -111,13 +111,13 @@ func TestOnlyANewRequestJoinsAShorterQueue(t *testing.T) {
 
 func TestRegionThatOverflowsHereGetsNothingUnlessItHelps(t *testing.T) {
 	for helps, want := range map[bool]string{false: "wait", true: "region eu"} {
-		pods, peer, guests := podsOf(1, "a"), idleEU("eu"), new(place.Guests)
+		pods, peer, guests := podsOf(1, "a"), idleEU("eu"), new(place.SpilledIn)
 		pods.Claim(epoch, core.Query{Request: core.Request{Model: llama}})
 		guests.Count(epoch, &core.Request{Model: llama, From: "eu"}, 1)
-		peer.target.Helps = helps
-		s := &place.Search{Places: &place.Places{Pool: crowdedPods{pods}, Spill: peer, Guests: guests}, Query: &core.Query{Request: core.Request{Model: llama, Replayable: true}}}
+		peer.target.IsHelper = helps
+		s := &place.Search{Places: &place.Places{Pool: crowdedPods{pods}, Spill: peer, SpilledIn: guests}, Query: &core.Query{Request: core.Request{Model: llama, Replayable: true}}}
 		s.Begin(epoch)
-		if got := word(s.Try(epoch, admit.Line{}), s); got != want {
+		if got := word(s.Try(epoch, admit.QueueState{}), s); got != want {
 			t.Errorf("helps is %t: got %s, want %s", helps, got, want)
 		}
 	}
@@ -126,11 +126,11 @@ func TestRegionThatOverflowsHereGetsNothingUnlessItHelps(t *testing.T) {
 func TestContinuationStaysWhereItsProbeRan(t *testing.T) {
 	for want, room := range map[string][]core.RegionID{"pod a": nil, "region eu": {"eu"}} {
 		peers := idleEU(room...)
-		places := &place.Places{Pool: crowdedPods{podsOf(8, "a")}, Spill: peers, Guests: new(place.Guests)}
+		places := &place.Places{Pool: crowdedPods{podsOf(8, "a")}, Spill: peers, SpilledIn: new(place.SpilledIn)}
 		s := &place.Search{Places: places, Query: &core.Query{Request: core.Request{Model: llama, Streams: true, Replayable: true, PromptBytes: 80_000}}}
 		for _, step := range []string{"probe", "continuation"} {
 			s.Begin(epoch)
-			if got := word(s.Try(epoch, admit.Line{}), s); got != want {
+			if got := word(s.Try(epoch, admit.QueueState{}), s); got != want {
 				t.Errorf("the %s went to %s, want %s", step, got, want)
 			}
 			s.Probed()
@@ -140,8 +140,8 @@ func TestContinuationStaysWhereItsProbeRan(t *testing.T) {
 }
 
 func TestNewRequestKnowsThatItOvertakes(t *testing.T) {
-	places := &place.Places{Pool: podsOf(1, "a"), Guests: new(place.Guests)}
-	lines := admit.NewLines(admit.DefaultOptions())
+	places := &place.Places{Pool: podsOf(1, "a"), SpilledIn: new(place.SpilledIn)}
+	lines := admit.NewQueues(admit.DefaultOptions())
 	for i, want := range []bool{false, false, true} { // the first runs, and the second heads the queue
 		s := &place.Search{Places: places, Query: &core.Query{Request: core.Request{Model: llama}, Tried: []core.PodID{"b"}}}
 		s.Begin(epoch)

@@ -13,11 +13,11 @@ import (
 // spillover plan. Two regions that send each other requests would only add latency.
 const spillBackDelay = 5 * time.Second
 
-// Guests tracks the requests that other regions have spilled over to this one and that run on local
+// SpilledIn tracks the requests that other regions have spilled over to this one and that run on local
 // pods. The zero value is ready, and it is safe for concurrent use.
-type Guests struct {
+type SpilledIn struct {
 	mu sync.Mutex
-	of map[origin]*guests // guarded by mu
+	of map[origin]*originCount // guarded by mu
 }
 
 // origin is a model and the region that sends requests for it.
@@ -26,23 +26,23 @@ type origin struct {
 	from  core.RegionID
 }
 
-type guests struct {
+type originCount struct {
 	n    int
 	last time.Time // latest arrival
 }
 
 // Count adjusts the number of requests from req's region. by is negative when they finish. A request of low priority
 // does not show that its region is full for others.
-func (g *Guests) Count(now time.Time, req *core.Request, by int) {
+func (g *SpilledIn) Count(now time.Time, req *core.Request, by int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	key := origin{req.Model, req.From}
 	have := g.of[key]
 	if have == nil {
 		if g.of == nil {
-			g.of = map[origin]*guests{}
+			g.of = map[origin]*originCount{}
 		}
-		have = &guests{}
+		have = &originCount{}
 		g.of[key] = have
 	}
 	have.n += by
@@ -53,7 +53,7 @@ func (g *Guests) Count(now time.Time, req *core.Request, by int) {
 
 // From returns the sorted regions that recently spilled requests for a model to this one. An
 // old request that is still running does not count.
-func (g *Guests) From(now time.Time, m core.ModelName) []core.RegionID {
+func (g *SpilledIn) From(now time.Time, m core.ModelName) []core.RegionID {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	var out []core.RegionID
@@ -72,7 +72,7 @@ func (g *Guests) From(now time.Time, m core.ModelName) []core.RegionID {
 }
 
 // countFrom returns the number of a model's requests from one region.
-func (g *Guests) countFrom(m core.ModelName, from core.RegionID) int {
+func (g *SpilledIn) countFrom(m core.ModelName, from core.RegionID) int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if have := g.of[origin{m, from}]; have != nil {
@@ -82,7 +82,7 @@ func (g *Guests) countFrom(m core.ModelName, from core.RegionID) int {
 }
 
 // Counts returns the number of spilled-in requests per model.
-func (g *Guests) Counts() map[core.ModelName]int {
+func (g *SpilledIn) Counts() map[core.ModelName]int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	out := map[core.ModelName]int{}

@@ -8,8 +8,8 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
-func TestLowGuestsDoNotBlockTheWayBack(t *testing.T) {
-	var g Guests
+func TestLowSpilledRequestsDoNotBlockTheWayBack(t *testing.T) {
+	var g SpilledIn
 	now := time.Unix(1e9, 0)
 	g.Count(now, &core.Request{Model: "llama", From: "eu", Class: core.ClassLow}, 1)
 	g.Count(now, &core.Request{Model: "llama", From: "us"}, 1)

@@ -13,17 +13,17 @@ import (
 
 // Try implements [admit.Try]. It returns Done once a destination is found or the request is
 // rejected.
-func (s *Search) Try(now time.Time, line admit.Line) admit.Verdict {
-	if line.Behind {
-		return s.leaveOrQueue(now, line)
+func (s *Search) Try(now time.Time, queue admit.QueueState) admit.TryResult {
+	if queue.Behind {
+		return s.leaveOrQueue(now, queue)
 	}
 	if s.Query.State.Kind == core.StateResponse {
-		line.Overflow = false // follow-up requests could not reach a response that is stored in another region
+		queue.Overflow = false // follow-up requests could not reach a response that is stored in another region
 	}
 	if verdict, decided := s.leaveBeforeClaim(now); decided {
 		return verdict
 	}
-	refusal := s.claimLocalPod(now, line)
+	refusal := s.claimLocalPod(now, queue)
 	if refusal == pool.Claimed {
 		return admit.Done
 	}
@@ -33,15 +33,15 @@ func (s *Search) Try(now time.Time, line admit.Line) admit.Verdict {
 	if s.isFinalRefusal(now, refusal) {
 		return s.refuse(refusal)
 	}
-	if s.leaveAfterRefusal(now, refusal, line) {
+	if s.leaveAfterRefusal(now, refusal, queue) {
 		return admit.Done
 	}
-	return s.waitOrRefuse(now, refusal, line)
+	return s.waitOrRefuse(now, refusal, queue)
 }
 
 // leaveOrQueue decides on a new request that finds others queued for the local slots.
-func (s *Search) leaveOrQueue(now time.Time, line admit.Line) admit.Verdict {
-	if s.leaveQueueIfSooner(now, line) {
+func (s *Search) leaveOrQueue(now time.Time, queue admit.QueueState) admit.TryResult {
+	if s.leaveQueueIfSooner(now, queue) {
 		return admit.Done
 	}
 	return admit.Wait
@@ -49,7 +49,7 @@ func (s *Search) leaveOrQueue(now time.Time, line admit.Line) admit.Verdict {
 
 // leaveBeforeClaim applies the rules by which a request leaves the region even if a local slot is free.
 // decided is false if the search should go on with the local pods.
-func (s *Search) leaveBeforeClaim(now time.Time) (verdict admit.Verdict, decided bool) {
+func (s *Search) leaveBeforeClaim(now time.Time) (verdict admit.TryResult, decided bool) {
 	if isSpilledIn(&s.Query.Request) && s.sendsBack(now) {
 		return s.refuse(pool.NoPod), true
 	}
@@ -63,9 +63,9 @@ func (s *Search) leaveBeforeClaim(now time.Time) (verdict admit.Verdict, decided
 }
 
 // claimLocalPod tries to lease a local pod, and records what a refusal shows about the model and its pods.
-func (s *Search) claimLocalPod(now time.Time, line admit.Line) pool.Refusal {
-	s.Query.Overtakes, s.Query.Queued = line.Ahead > 0, line.Waiting
-	refusal := s.claim(now, claimTerms{mayHold: line.MayHold})
+func (s *Search) claimLocalPod(now time.Time, queue admit.QueueState) pool.Refusal {
+	s.Query.Overtakes, s.Query.Queued = queue.Ahead > 0, queue.Waiting
+	refusal := s.claim(now, claimTerms{mayHold: queue.MayHold})
 	if refusal == pool.Claimed {
 		return refusal
 	}
@@ -92,12 +92,12 @@ func (s *Search) isFinalRefusal(now time.Time, refusal pool.Refusal) bool {
 
 // leaveAfterRefusal tries to claim another region or the last resort for a request that got no local pod.
 // It reports whether it has claimed either.
-func (s *Search) leaveAfterRefusal(now time.Time, refusal pool.Refusal, line admit.Line) bool {
-	mustLeave := refusal != pool.Full || line.Overflow
+func (s *Search) leaveAfterRefusal(now time.Time, refusal pool.Refusal, queue admit.QueueState) bool {
+	mustLeave := refusal != pool.Full || queue.Overflow
 	if mustLeave && s.resort(now) {
 		return true
 	}
-	if refusal == pool.Full && s.leaveQueueIfSooner(now, line) {
+	if refusal == pool.Full && s.leaveQueueIfSooner(now, queue) {
 		return true
 	}
 	if !mustLeave || !s.maySpillNow(now) {
@@ -108,8 +108,8 @@ func (s *Search) leaveAfterRefusal(now time.Time, refusal pool.Refusal, line adm
 
 // waitOrRefuse decides on a request that has found neither a free local slot nor a destination elsewhere.
 // The request may still claim a slot that it is owed or, just before its deadline, a silent pod.
-func (s *Search) waitOrRefuse(now time.Time, refusal pool.Refusal, line admit.Line) admit.Verdict {
-	if refusal == pool.Full && line.Owed && s.claim(now, claimTerms{isOwed: true}) == pool.Claimed {
+func (s *Search) waitOrRefuse(now time.Time, refusal pool.Refusal, queue admit.QueueState) admit.TryResult {
+	if refusal == pool.Full && queue.Owed && s.claim(now, claimTerms{isOwed: true}) == pool.Claimed {
 		return admit.Done
 	}
 	if refusal == pool.UnknownModel && s.Query.LastResort != nil {
@@ -148,16 +148,16 @@ func (s *Search) isServedNowhere(now time.Time, refusal pool.Refusal) bool {
 	return refusal == pool.NoPort && !s.CanSpill(now) && !s.hasPortElsewhere()
 }
 
-// isResumeOverdue reports whether a resumed request has waited for [Search.Rest] and no pod has its model's fingerprint.
+// isResumeOverdue reports whether a resumed request has waited for [Search.ResumeWait] and no pod has its model's fingerprint.
 func (s *Search) isResumeOverdue(now time.Time, refusal pool.Refusal) bool {
-	isResumed := s.Query.Same != core.Fingerprint{}
-	return isResumed && refusal != pool.Full && now.Sub(s.begun) >= s.Rest
+	isResumed := s.Query.Fingerprint != core.Fingerprint{}
+	return isResumed && refusal != pool.Full && now.Sub(s.begun) >= s.ResumeWait
 }
 
 // blocksQueue reports whether the requests further back in the queue would find no destination either.
 func (s *Search) blocksQueue(refusal pool.Refusal) bool {
 	req := s.Query
-	if len(req.Only) > 0 || req.Residency != "" {
+	if len(req.AllowedRegions) > 0 || req.Residency != "" {
 		return false // requests further back may have regions to spill over to
 	}
 	return refusal == pool.Full && s.takesAnyPod() && req.Frontend == core.HTTP && s.allServe()

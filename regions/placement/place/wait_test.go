@@ -57,11 +57,11 @@ func TestSpillsOnceWaitExceedsRoundTrip(t *testing.T) {
 		pods := podsOf(1, "a")
 		pods.Claim(epoch, core.Query{Request: core.Request{Model: llama}})
 		s := &place.Search{
-			Places: &place.Places{Pool: pacedPods{pods, c.interval}, Spill: plannedPeers{Spiller: peers}, Guests: new(place.Guests)},
+			Places: &place.Places{Pool: pacedPods{pods, c.interval}, Spill: plannedPeers{Spiller: peers}, SpilledIn: new(place.SpilledIn)},
 			Query:  &core.Query{Request: core.Request{Model: llama, Replayable: true, State: c.state}},
 		}
 		s.Begin(epoch)
-		if got := word(s.Try(epoch.Add(c.waited), admit.Line{Waiting: c.queued}), s); got != c.want {
+		if got := word(s.Try(epoch.Add(c.waited), admit.QueueState{Waiting: c.queued}), s); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
 		}
 	}

@@ -26,7 +26,7 @@ type futileRetry struct {
 // futilityKey identifies the request's retry after the given failure.
 func (p *Policy) futilityKey(after Cause) futileRetry {
 	req := p.Search.Query
-	return futileRetry{p.Tries.Model, after, req.Residency != "" || len(req.Only) > 0}
+	return futileRetry{p.Tries.Model, after, req.Residency != "" || len(req.AllowedRegions) > 0}
 }
 
 // record notes a request that has failed. It was not retried if retry.after is Final.

@@ -18,7 +18,7 @@ func TestFutileRetryInSomeRegionsDoesNotStopOthers(t *testing.T) {
 		return p.futilityKey(Erred)
 	}
 	now := time.Unix(0, 0)
-	for _, confined := range []core.Query{{Request: core.Request{Residency: "eu"}}, {Request: core.Request{Only: []core.RegionID{"paris"}}}} {
+	for _, confined := range []core.Query{{Request: core.Request{Residency: "eu"}}, {Request: core.Request{AllowedRegions: []core.RegionID{"paris"}}}} {
 		var f Futility
 		f.record(now, retryOf(confined))
 		if f.none(now, retryOf(confined)) {

@@ -9,7 +9,7 @@ import (
 )
 
 // MaxKills is how many pods may die with a request before it is taken for the cause, and is not sent again. See
-// appeal.go for the exceptions.
+// crashretry.go for the exceptions.
 const MaxKills = 2
 
 // steadyFlow is how long a stream must flow to show that it does not kill a pod at once.
@@ -20,11 +20,11 @@ const lateDeath = 8 * time.Second
 
 // kills counts the pods that have died, one after another, while they ran a request.
 type kills struct {
-	elsewhere int // in other regions, or during a client's earlier try
-	failures  []podFailure
-	flowed    time.Duration // Result.Flowed of the latest failure
-	uncounted []podFailure  // the failures before a late death; they have still used up replays
-	appeal    appeal
+	elsewhere  int // in other regions, or during a client's earlier try
+	failures   []podFailure
+	flowed     time.Duration // Result.Flowed of the latest failure
+	uncounted  []podFailure  // the failures before a late death; they have still used up replays
+	crashRetry crashRetry
 }
 
 // podFailure is an attempt that failed on a pod. The pod may be found dead only later.
@@ -50,7 +50,7 @@ func (k *kills) note(now time.Time, r Result, fate Fate) {
 	if r.At.Local() && r.mayBeDeath() {
 		after := now.Sub(r.Begun)
 		if after >= lateDeath && k.count() > 0 && !k.repeats(now, after) {
-			*k = kills{uncounted: k.failures, appeal: k.appeal}
+			*k = kills{uncounted: k.failures, crashRetry: k.crashRetry}
 		}
 		k.failures = append(k.failures, podFailure{r.Dest.Pod, fate == Dead, now, after, r.Flowed > 0})
 		k.flowed = r.Flowed
@@ -109,6 +109,6 @@ func (p *Policy) FailedOn() []*pool.Lease {
 	return leases
 }
 
-// Wary reports whether the next pod's death would stop the request. That pod should then be checked first, and get a new
+// IsCrashSuspect reports whether the next pod's death would stop the request. That pod should then be checked first, and get a new
 // connection, so that one which is already dying is not taken for a victim.
-func (p *Policy) Wary() bool { return p.Kills() > 0 }
+func (p *Policy) IsCrashSuspect() bool { return p.Kills() > 0 }

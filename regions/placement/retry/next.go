@@ -19,10 +19,10 @@ func (p *Policy) Next(now time.Time, r Result, f Facts) Step {
 		return Step{Do: Check}
 	}
 	p.kills.note(now, r, f.Fate)
-	if wait := p.hearAppeal(now, r, f); wait > 0 {
+	if wait := p.decideCrashRetry(now, r, f); wait > 0 {
 		return Step{Do: Wait, After: wait}
 	}
-	if p.kills.appeal.wonAt(r) && f.Replayable {
+	if p.kills.crashRetry.isGrantedAt(r) && f.Replayable {
 		f.Rerun = Always
 	}
 	step := p.choose(now, r, f)
@@ -264,7 +264,7 @@ func (p *Policy) vacancy(now time.Time, r Result) place.Place {
 	resort := req.LastResort
 	req.LastResort = nil
 	p.Search.Begin(now)
-	p.Search.Try(now, admit.Line{Overflow: true})
+	p.Search.Try(now, admit.QueueState{Overflow: true})
 	req.LastResort = resort
 	to, _ := p.Search.Found()
 	return to

@@ -43,12 +43,12 @@ func (p *Policy) charge(now time.Time, cause Cause) bool {
 // because nothing else could serve the request.
 func (p *Policy) Avoid(now time.Time, r Result, f Facts) (other bool) {
 	if r.Cause == Stalled {
-		p.Shun(now, r, true)
+		p.Ban(now, r, true)
 	}
-	guestErred := p.isSpilledIn() && r.Cause.failure() && r.Cause != Lost
+	spilledInErred := p.isSpilledIn() && r.Cause.failure() && r.Cause != Lost
 	silentPeer := r.At == Peer && r.Cause == Unreached // each try would cost another timeout
 	switch {
-	case r.At.Local() && (r.Cause == Aborted || guestErred):
+	case r.At.Local() && (r.Cause == Aborted || spilledInErred):
 		// The request itself may have caused the failure. If it cannot spill over, allow an immediate retry on the same
 		// pod, so that the client gets the request's own error instead of a queue timeout or a capacity error.
 		p.Search.Avoid(r.Dest.PodID(), f.Fate != Dead && !p.Search.CanSpill(now))
@@ -69,15 +69,15 @@ func (p *Policy) Avoid(now time.Time, r Result, f Facts) (other bool) {
 // isLastPeer reports whether neither a pod nor another peer could take the request.
 func (p *Policy) isLastPeer(now time.Time, r Result) bool {
 	req := *p.Search.Query
-	req.Not = append(slices.Clip(req.Not), r.Dest.Region.Region())
+	req.ExcludedRegions = append(slices.Clip(req.ExcludedRegions), r.Dest.Region.Region())
 	rest := p.Search.Fork(&req)
 	return !rest.CanSpill(now) && rest.Podless()
 }
 
-// Shun keeps the request from ever returning to a destination that it leaves as stalled. answersProbes means that the
+// Ban keeps the request from ever returning to a destination that it leaves as stalled. answersProbes means that the
 // pod has stalled unnoticed by its probes, which then do not vouch for the other pods either.
-func (p *Policy) Shun(now time.Time, r Result, answersProbes bool) {
-	p.Search.Shun(r.Dest)
+func (p *Policy) Ban(now time.Time, r Result, answersProbes bool) {
+	p.Search.Ban(r.Dest)
 	p.leftStalled = true
 	switch {
 	case r.At == Router: // the other frontends have the same worker
@@ -114,11 +114,11 @@ func (p *Policy) Served(now time.Time, at place.Place) {
 		}
 	}
 	p.doubting, p.copyFailed, p.retriedAfter = false, false, Final
-	p.Acquit()
+	p.ClearSuspicion()
 }
 
-// Acquit clears any suspicion without blaming the pod. Call it when the request is over.
-func (p *Policy) Acquit() {
+// ClearSuspicion clears any suspicion without blaming the pod. Call it when the request is over.
+func (p *Policy) ClearSuspicion() {
 	if p.suspect != nil {
 		p.suspect.ClearSuspicion()
 		p.suspect = nil
@@ -127,7 +127,7 @@ func (p *Policy) Acquit() {
 
 // Renew resets the policy and its search, for the next request on a stream.
 func (p *Policy) Renew() {
-	p.Acquit()
+	p.ClearSuspicion()
 	p.Tries.Renew()
 	p.Search.Renew()
 	*p = Policy{Search: p.Search, Tries: p.Tries, Futility: p.Futility, Charged: p.Charged}

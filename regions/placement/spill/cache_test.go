@@ -32,7 +32,7 @@ func cachingAgent() *Spiller {
 // serveIn spills a turn over to a region, whose engine reports that cached of 1,000 tokens were cached.
 func serveIn(t *testing.T, s *Spiller, now time.Time, to core.RegionID, req core.Query, cached int) {
 	t.Helper()
-	req.Only = []core.RegionID{to}
+	req.AllowedRegions = []core.RegionID{to}
 	l, ok := s.Spill(now, req, false)
 	if !ok {
 		t.Fatalf("no lease in %s", to)
@@ -74,7 +74,7 @@ func TestConversationFollowsItsCache(t *testing.T) {
 		s := cachingAgent()
 		serveIn(t, s, epoch, "ap", conversation(1, c.there), 0)
 		next := conversation(1, c.there+1)
-		next.Not = c.not
+		next.ExcludedRegions = c.not
 		if got := warmest(s, at(10_000), next, localWith(c.here)); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
@@ -151,7 +151,7 @@ func TestBacklogSpillsOnlyToASoonerRegion(t *testing.T) {
 		reports[1].Status.Models[0].TTFT = core.MicrosOf(c.eu)
 		s := cachingAgent()
 		s.opts.Snapshot = func() core.Snapshot { return core.NewSnapshot(reports) }
-		targets, areCurrent := s.Targets(epoch.Add(c.age), &core.Query{Request: core.Request{Model: "llama", Only: c.only}}, nil)
+		targets, areCurrent := s.Targets(epoch.Add(c.age), &core.Query{Request: core.Request{Model: "llama", AllowedRegions: c.only}}, nil)
 		var got core.RegionID
 		if areCurrent {
 			got = chosenID(soonest.Choose(&soonest.Request{}, &soonest.Region{Backlog: c.backlog}, targets))

@@ -25,7 +25,7 @@ func (s *Spiller) Targets(now time.Time, req *core.Query, into []soonest.Region)
 			continue
 		}
 		target := s.describeLoadLocked(now, req, &t, i)
-		target.Helps = t.Helps && areCurrent && target.Pods > 0 && req.Class >= core.ClassNormal && s.linkLocked(t.Region).works()
+		target.IsHelper = t.IsHelper && areCurrent && target.Pods > 0 && req.Class >= core.ClassNormal && s.linkLocked(t.Region).works()
 		target.MayQueue = target.MayQueue && scope.holders.IsAble(t.Region)
 		target.OtherWeights = s.hasOtherWeightsLocked(t.Region, &req.Request)
 		if len(req.Prefix) > 0 {
@@ -107,7 +107,7 @@ func (s *Spiller) CountRequest(now time.Time, req *core.Query, sample soonest.Sa
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if traffic := s.traffic[req.Model]; traffic != nil {
-		sample.IsPortable = sample.IsPortable && s.isLinkedLocked(now, scope)
+		sample.CanForward = sample.CanForward && s.isLinkedLocked(now, scope)
 		traffic.Count(sample)
 	}
 }

@@ -12,7 +12,7 @@ import (
 // helper is a target that helps, and has ten requests on two pods.
 func helper(id core.RegionID) core.SpillTarget {
 	t := room(id, 8)
-	t.Helps, t.RTT = true, 70_000
+	t.IsHelper, t.RTT = true, 70_000
 	t.Status = &core.ModelStatus{Name: "llama", Pods: core.PodCounts{Ready: 2}, Slots: core.Slots(16), InFlight: 10, Residence: 8_000_000}
 	return t
 }
@@ -74,10 +74,10 @@ func TestNoRequestJoinsTheQueueOfASilentOrRefusingRegion(t *testing.T) {
 
 func TestOnlyACurrentTargetHelpsRequestsOfNormalPriority(t *testing.T) {
 	s, req := usAgent("us/a", known(nil)), core.Query{Request: core.Request{Model: "llama"}}
-	if !describeEU(s, epoch, req).Helps || describeEU(s, epoch, core.Query{Request: core.Request{Model: "llama", Class: core.ClassLow}}).Helps {
+	if !describeEU(s, epoch, req).IsHelper || describeEU(s, epoch, core.Query{Request: core.Request{Model: "llama", Class: core.ClassLow}}).IsHelper {
 		t.Error("want help only for the request of normal priority")
 	}
-	if targets, areCurrent := s.Targets(at(4000), &req, nil); areCurrent || targets[0].Helps {
+	if targets, areCurrent := s.Targets(at(4000), &req, nil); areCurrent || targets[0].IsHelper {
 		t.Errorf("without directors: %+v", targets)
 	}
 }

@@ -29,7 +29,7 @@ func (s *Spiller) Forward(now time.Time, req core.Query) (*place.QueueLease, boo
 		return nil, false
 	}
 	lease := s.claimLocked(now, &to, scope)
-	lease.mayWait = scope.holders.IsAble(to.Region) && !req.Aside
+	lease.mayWait = scope.holders.IsAble(to.Region) && !req.NoSlot
 	return &place.QueueLease{SpillLease: lease, MayWait: lease.mayWait, IsFull: isFull}, true
 }
 
@@ -110,7 +110,7 @@ func (s *Spiller) slotsIn(region core.RegionID, req *core.Request) core.MilliSlo
 
 // isCautious reports whether [cautiousRounds] applies to a request.
 func isCautious(req *core.Query) bool {
-	goesAtOnce := req.Replayable || req.Aside || place.IsDuplex(&req.Request)
+	goesAtOnce := req.Replayable || req.NoSlot || place.IsDuplex(&req.Request)
 	return req.LastResort != nil || !goesAtOnce
 }
 
@@ -154,9 +154,9 @@ func (s *Spiller) candidatesLocked(now time.Time, scope scope) []core.SpillTarge
 		return targets
 	}
 	// A request that cannot wait does not rely on the plan, which shows a drain before the region's status does.
-	planFindsNone := isPlanned && len(row.Targets) == 0 && !req.Aside
+	planFindsNone := isPlanned && len(row.Targets) == 0 && !req.NoSlot
 	for peer := range s.holdersOf(now, scope) {
-		isPaused := s.failedLocked(peer.ID, now) && !req.Aside // it may just have restarted
+		isPaused := s.failedLocked(peer.ID, now) && !req.NoSlot // it may just have restarted
 		switch t := (core.SpillTarget{Region: peer.ID, Endpoint: peer.Endpoints[0]}); {
 		case !same(peer.ID), isPaused:
 		case !s.hasPods(peer.ID, req):
@@ -169,7 +169,7 @@ func (s *Spiller) candidatesLocked(now time.Time, scope scope) []core.SpillTarge
 	slices.SortFunc(podless, s.byDistance)
 	mayFallBack := place.IsDuplex(&req.Request) && req.MaxWait > 0 // but not once it has been sent
 	awaitsPodsHere := scope.holders.IsAble(s.opts.Region) || mayFallBack || req.LastResort != nil
-	skipsPodless := awaitsPodsHere && !req.Aside // that may just have got a pod, and answers at once
+	skipsPodless := awaitsPodsHere && !req.NoSlot // that may just have got a pod, and answers at once
 	if len(serving) > 0 || skipsPodless {
 		return serving
 	}
@@ -181,7 +181,7 @@ func (s *Spiller) holdersOf(now time.Time, scope scope) iter.Seq[*core.Region] {
 	return func(yield func(*core.Region) bool) {
 		for _, id := range scope.holders.Regions() {
 			peer := scope.fleet.Region(id)
-			if id != s.opts.Region && !slices.Contains(scope.req.Not, id) && MayBeUp(peer, now) && !yield(peer) {
+			if id != s.opts.Region && !slices.Contains(scope.req.ExcludedRegions, id) && MayBeUp(peer, now) && !yield(peer) {
 				return
 			}
 		}

@@ -96,7 +96,7 @@ func TestBusyRegionsAreExpectedWhenRoomAppears(t *testing.T) {
 	if s.Expects(epoch, core.Query{Request: core.Request{Model: "llama", Replayable: true}}) {
 		t.Error("a request that is never held back may wait here")
 	}
-	if !s.Expects(epoch, core.Query{Request: core.Request{Model: "llama"}, Not: []core.RegionID{"jp"}}) {
+	if !s.Expects(epoch, core.Query{Request: core.Request{Model: "llama"}, ExcludedRegions: []core.RegionID{"jp"}}) {
 		t.Error("the last region is not expected")
 	}
 	for ended, lease := range running {

@@ -201,7 +201,7 @@ func (s *Spiller) Links(now time.Time) (troubles []Trouble) {
 // BlockedHolders returns the regions that could serve a request, if the links to all of them are blocked. Otherwise it returns
 // nil. isHeldHere reports whether this region could serve the request too, once it has a pod.
 func (s *Spiller) BlockedHolders(now time.Time, req core.Query) (blocked []core.RegionID, isHeldHere bool) {
-	req.Not = nil // it holds the regions that the request has failed to reach
+	req.ExcludedRegions = nil // it holds the regions that the request has failed to reach
 	scope := s.scopeOf(&req)
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -144,7 +144,7 @@ func TestABlockedLinkIsAvoidedUntilAProbeGetsThrough(t *testing.T) {
 	}
 	l.bytesPerSecond = 10e6
 	l.run(lostPause+2*time.Second, 0)
-	if got := l.Links(l.now); got != nil || !l.describe(0).Helps {
+	if got := l.Links(l.now); got != nil || !l.describe(0).IsHelper {
 		t.Errorf("after the repair: reported %+v, and offered %+v", got, l.describe(0))
 	}
 }
@@ -159,10 +159,10 @@ func TestOnlyACheapUploadIsPortable(t *testing.T) {
 		models, req := []core.ModelStatus{{Name: "llama"}}, withBody(c.bodyBytes)
 		l.DescribeTraffic(l.now, models)
 		for range 20 {
-			l.CountRequest(l.now, &req, soonest.Sample{IsPortable: true})
+			l.CountRequest(l.now, &req, soonest.Sample{CanForward: true})
 		}
-		if l.DescribeTraffic(l.now, models); models[0].Portable != c.want {
-			t.Errorf("%+v: portable is %t", c, models[0].Portable)
+		if l.DescribeTraffic(l.now, models); models[0].CanForward != c.want {
+			t.Errorf("%+v: portable is %t", c, models[0].CanForward)
 		}
 	}
 }
@@ -176,10 +176,10 @@ func TestPortableRequestsReachMostOfTheTargetsPods(t *testing.T) {
 		models, req := []core.ModelStatus{{Name: "llama"}}, withBody(400e3)
 		l.DescribeTraffic(l.now, models)
 		for range 20 {
-			l.CountRequest(l.now, &req, soonest.Sample{IsPortable: true})
+			l.CountRequest(l.now, &req, soonest.Sample{CanForward: true})
 		}
-		if l.DescribeTraffic(l.now, models); models[0].Portable != want {
-			t.Errorf("with %d pods behind a slow link, portable is %t", farPods, models[0].Portable)
+		if l.DescribeTraffic(l.now, models); models[0].CanForward != want {
+			t.Errorf("with %d pods behind a slow link, portable is %t", farPods, models[0].CanForward)
 		}
 	}
 }

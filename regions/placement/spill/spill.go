@@ -182,7 +182,7 @@ func (s *Spiller) HasTarget(now time.Time, req core.Query) bool {
 // sameAs returns a filter for regions that can resume req: those whose latest status shows its
 // fingerprint on all of the model's pods.
 func (s *Spiller) sameAs(req core.Query) func(core.RegionID) bool {
-	if req.Same == (core.Fingerprint{}) {
+	if req.Fingerprint == (core.Fingerprint{}) {
 		return func(core.RegionID) bool { return true }
 	}
 	reports, followers := s.opts.Snapshot().Reports, s.followers()
@@ -192,7 +192,7 @@ func (s *Spiller) sameAs(req core.Query) func(core.RegionID) bool {
 				return false
 			}
 			m := followers.Entry(id, r.Status.Models, nameOf(&req.Request))
-			return m != nil && m.Fingerprint == req.Same
+			return m != nil && m.Fingerprint == req.Fingerprint
 		})
 	}
 }

@@ -446,7 +446,7 @@ func TestSpillRespectsRegionRestriction(t *testing.T) {
 	s := usAgent("us/a", known(nil))
 	s.Heard(at(0), rowFrom("us", "llama", room("ap", 9), room("eu", 0)))
 	for only, want := range map[core.RegionID]core.RegionID{"eu": "eu", "sa": ""} {
-		lease, ok := s.Spill(at(1), core.Query{Request: core.Request{Model: "llama", Only: []core.RegionID{only}}}, true)
+		lease, ok := s.Spill(at(1), core.Query{Request: core.Request{Model: "llama", AllowedRegions: []core.RegionID{only}}}, true)
 		if ok != (want != "") || ok && lease.Region() != want {
 			t.Errorf("one that only %s may serve is sent on: %v", only, ok)
 		}

@@ -18,7 +18,7 @@ type scope struct {
 }
 
 func (s *Spiller) scopeOf(req *core.Query) scope {
-	permits := names.NewScope(req.Only, req.Residency, s.geographiesOf)
+	permits := names.NewScope(req.AllowedRegions, req.Residency, s.geographiesOf)
 	return scope{req: req, fleet: s.opts.Snapshot(), permits: permits, holders: s.opts.Names().Holders(&req.Request, permits)}
 }
 
@@ -34,7 +34,7 @@ func (c scope) targets(row *core.SpillRow) iter.Seq2[int, core.SpillTarget] {
 		for i, t := range row.Targets {
 			if !c.allows(t.Region) {
 				missing++
-			} else if !slices.Contains(c.req.Not, t.Region) && !yield(i, t) {
+			} else if !slices.Contains(c.req.ExcludedRegions, t.Region) && !yield(i, t) {
 				return
 			}
 		}
@@ -46,7 +46,7 @@ func (c scope) targets(row *core.SpillRow) iter.Seq2[int, core.SpillTarget] {
 			}
 			missing--
 			t.Endpoint = peer.Endpoints[0]
-			if !slices.Contains(c.req.Not, t.Region) && !yield(len(row.Targets)+i, t) {
+			if !slices.Contains(c.req.ExcludedRegions, t.Region) && !yield(len(row.Targets)+i, t) {
 				return
 			}
 		}

@@ -32,11 +32,11 @@ func TestTargetsAreChosenAfterRestrictions(t *testing.T) {
 		want core.RegionID
 	}{
 		"unrestricted":           {core.Query{}, "a"},
-		"only the nearest four":  {core.Query{Not: []core.RegionID{"a", "b", "c", "d"}}, ""},
+		"only the nearest four":  {core.Query{ExcludedRegions: []core.RegionID{"a", "b", "c", "d"}}, ""},
 		"geography":              {core.Query{Request: core.Request{Residency: "eu"}}, "f"},
-		"after a failure":        {core.Query{Request: core.Request{Residency: "eu"}, Not: []core.RegionID{"f"}}, "g"},
-		"regions":                {core.Query{Request: core.Request{Only: []core.RegionID{"us", "e"}}}, "e"},
-		"regions and geography":  {core.Query{Request: core.Request{Only: []core.RegionID{"e", "g"}, Residency: "eu"}}, "g"},
+		"after a failure":        {core.Query{Request: core.Request{Residency: "eu"}, ExcludedRegions: []core.RegionID{"f"}}, "g"},
+		"regions":                {core.Query{Request: core.Request{AllowedRegions: []core.RegionID{"us", "e"}}}, "e"},
+		"regions and geography":  {core.Query{Request: core.Request{AllowedRegions: []core.RegionID{"e", "g"}, Residency: "eu"}}, "g"},
 		"geography without pods": {core.Query{Request: core.Request{Residency: "eu;de"}}, ""},
 	} {
 		c.req.Model = "llama"

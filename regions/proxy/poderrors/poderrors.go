@@ -25,7 +25,7 @@ const (
 
 // Attempt is one request on one pod.
 type Attempt struct {
-	core.Seat
+	core.BackendID
 	By     sender.ID
 	Ended  time.Time
 	Result Result
@@ -36,7 +36,7 @@ type Attempt struct {
 type Pods struct {
 	any     atomic.Bool
 	mu      sync.Mutex
-	watched map[core.Seat]*history
+	watched map[core.BackendID]*history
 }
 
 // Any reports whether a pod is being watched. If not, [Pods.Add] ignores served requests.
@@ -46,12 +46,12 @@ func (p *Pods) Any() bool { return p.any.Load() }
 func (p *Pods) Add(a Attempt) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	h := p.watched[a.Seat]
+	h := p.watched[a.BackendID]
 	if h == nil {
 		if a.Result == Served {
 			return
 		}
-		h = p.watchLocked(a.Ended, a.Seat)
+		h = p.watchLocked(a.Ended, a.BackendID)
 	}
 	h.add(periodOf(a.Ended), a.By, a.Result)
 	if a.Result != Served {
@@ -59,10 +59,10 @@ func (p *Pods) Add(a Attempt) {
 	}
 }
 
-func (p *Pods) watchLocked(now time.Time, at core.Seat) *history {
+func (p *Pods) watchLocked(now time.Time, at core.BackendID) *history {
 	p.expireLocked(now)
 	if p.watched == nil {
-		p.watched = map[core.Seat]*history{}
+		p.watched = map[core.BackendID]*history{}
 	}
 	p.watched[at] = new(history)
 	p.any.Store(true)
@@ -70,7 +70,7 @@ func (p *Pods) watchLocked(now time.Time, at core.Seat) *history {
 }
 
 func (p *Pods) expireLocked(now time.Time) {
-	maps.DeleteFunc(p.watched, func(_ core.Seat, h *history) bool { return periodOf(now) >= h.lastFailure+keptPeriods })
+	maps.DeleteFunc(p.watched, func(_ core.BackendID, h *history) bool { return periodOf(now) >= h.lastFailure+keptPeriods })
 	p.any.Store(len(p.watched) > 0)
 }
 

@@ -17,7 +17,7 @@ const forgetAfter = 10 * time.Minute
 
 // Request is a request on a pod.
 type Request struct {
-	core.Seat
+	core.BackendID
 	By    sender.ID
 	Begun time.Time
 }
@@ -73,7 +73,7 @@ func (p *Pods) Erred(now time.Time, r Request, pool Pool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.sweepLocked(now)
-	own := p.suspectLocked(now, r.Seat)
+	own := p.suspectLocked(now, r.BackendID)
 	own.addError(now, r)
 	suspects := p.models[r.Model]
 	allFail := !pool.HasOther(slices.Collect(maps.Keys(suspects)))
@@ -92,7 +92,7 @@ func (p *Pods) Erred(now time.Time, r Request, pool Pool) {
 }
 
 // suspectLocked returns a pod's suspicion, which it creates if needed.
-func (p *Pods) suspectLocked(now time.Time, at core.Seat) *suspicion {
+func (p *Pods) suspectLocked(now time.Time, at core.BackendID) *suspicion {
 	if p.models == nil {
 		p.models = map[core.ModelName]map[core.PodID]*suspicion{}
 	}

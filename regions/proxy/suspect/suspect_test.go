@@ -98,7 +98,7 @@ func TestWhoSkipsASuspectAndForHowLong(t *testing.T) {
 	p := newRotation("x", "a")
 	p.send(1, func(core.PodID) bool { return true })
 	skips := func(by sender.ID, after time.Duration) bool {
-		return p.Skips(Request{Seat: core.Seat{Pod: "x"}, By: by, Begun: p.now.Add(after)})
+		return p.Skips(Request{BackendID: core.BackendID{Pod: "x"}, By: by, Begun: p.now.Add(after)})
 	}
 	if got := []bool{skips(2, 0), skips(1, 2*skipFor), skips(1, 0), skips(1, 0)}; !slices.Equal(got, []bool{false, false, true, false}) {
 		t.Errorf("another sender, much later, at once, and again: %v", got)

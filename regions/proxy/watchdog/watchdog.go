@@ -25,8 +25,8 @@ const (
 	late = 100 * time.Millisecond
 )
 
-// Vigil is the watchdog of one attempt. It is stopped while the proxy waits for the client.
-type Vigil struct {
+// Watchdog is the watchdog of one attempt. It is stopped while the proxy waits for the client.
+type Watchdog struct {
 	// Paused reports whether a pod out of rotation may yet go on with its requests. One that cannot move then waits
 	// for the full timeout. It runs on the timer's goroutine, and may be nil.
 	Paused func() bool
@@ -45,13 +45,13 @@ type Vigil struct {
 
 // New returns a stopped watchdog. movable reports whether the request can move to another pod,
 // and end cancels the attempt. Both run on the timer's goroutine.
-func New(movable func() bool, end func(why error)) *Vigil {
-	return &Vigil{movable: movable, end: end}
+func New(movable func() bool, end func(why error)) *Watchdog {
+	return &Watchdog{movable: movable, end: end}
 }
 
 // Wait starts or restarts the timer. If it expires after limit, the attempt is
 // canceled, and the error why becomes the cause.
-func (v *Vigil) Wait(limit time.Duration, why error) {
+func (v *Watchdog) Wait(limit time.Duration, why error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.waits, v.since, v.limit, v.why = true, time.Now(), limit, why
@@ -59,7 +59,7 @@ func (v *Vigil) Wait(limit time.Duration, why error) {
 }
 
 // Again restarts the timer if it is running.
-func (v *Vigil) Again() {
+func (v *Watchdog) Again() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.waits {
@@ -69,14 +69,14 @@ func (v *Vigil) Again() {
 }
 
 // Pause ends the current wait. It leaves the timer running, which makes the next Wait cheap.
-func (v *Vigil) Pause() {
+func (v *Watchdog) Pause() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.waits = false
 }
 
 // Silence returns how long the current wait has lasted, or 0 if the proxy is not waiting for the pod.
-func (v *Vigil) Silence() time.Duration {
+func (v *Watchdog) Silence() time.Duration {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if !v.waits {
@@ -86,7 +86,7 @@ func (v *Vigil) Silence() time.Duration {
 }
 
 // Rest ends the current wait and stops the timer.
-func (v *Vigil) Rest() {
+func (v *Watchdog) Rest() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.waits, v.due = false, time.Time{}
@@ -96,7 +96,7 @@ func (v *Vigil) Rest() {
 }
 
 // Abandon sets whether the pod is out of rotation.
-func (v *Vigil) Abandon(out bool) {
+func (v *Watchdog) Abandon(out bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.abandoned = out
@@ -107,7 +107,7 @@ func (v *Vigil) Abandon(out bool) {
 
 // armLocked makes sure that the timer fires by the end of the current wait. A timer that fires earlier
 // is left alone, because fire starts it again.
-func (v *Vigil) armLocked(now time.Time) {
+func (v *Watchdog) armLocked(now time.Time) {
 	left := v.limit - now.Sub(v.since)
 	if v.abandoned {
 		// Check when the wait has lasted abandonedWait, and at that interval from then on.
@@ -126,7 +126,7 @@ func (v *Vigil) armLocked(now time.Time) {
 	v.timer.Reset(left)
 }
 
-func (v *Vigil) fire() {
+func (v *Watchdog) fire() {
 	runtime.Gosched() // let a runnable reader of the response go first
 	v.mu.Lock()
 	if by := min(time.Since(v.due), time.Since(v.since)); by > late && !v.due.IsZero() {

@@ -27,7 +27,7 @@ var (
 	billedTeam = Account{Name: "research", IsTeam: true, Limits: billedKey.Limits}
 )
 
-func openCounts(dir string, now time.Time) (*quotafile.Keeper, *Ledgers) {
+func openCounts(dir string, now time.Time) (*quotafile.Store, *Ledgers) {
 	k := quotafile.New(quotafile.Options{
 		Name:     "eu/a",
 		Path:     filepath.Join(dir, "limits"),

@@ -54,9 +54,9 @@ type Account struct {
 	// Arrived is when the gateway began to handle the request, and Received how much later the proxy got it.
 	Arrived  time.Time
 	Received time.Duration
-	// Streamed reports that the output was a stream, and Aside that the request takes no slot.
-	Streamed, Aside bool
-	LowPriority     bool
+	// Streamed reports that the output was a stream, and NoSlot that the request takes no slot.
+	Streamed, NoSlot bool
+	LowPriority      bool
 	// Attempts lists the attempts that have ended; see [Account.AddAttempt].
 	Attempts     []Attempt
 	firstAttempt [1]Attempt

@@ -82,7 +82,7 @@ type victim struct {
 
 	registry *prometheus.Registry // nil with an agent process
 	mu       sync.Mutex
-	seen     []core.Sight // recorded pod failures; guarded by mu
+	seen     []core.ObservationKind // recorded pod failures; guarded by mu
 }
 
 // attack starts a gateway. tune may be nil.
@@ -130,10 +130,10 @@ func attack(t *testing.T, tune func(*limits)) *victim {
 }
 
 func (v *victim) observe(o core.Observation) {
-	if o.Sight != core.SawServed {
+	if o.Kind != core.SawServed {
 		v.mu.Lock()
 		defer v.mu.Unlock()
-		v.seen = append(v.seen, o.Sight)
+		v.seen = append(v.seen, o.Kind)
 	}
 }
 

@@ -33,7 +33,7 @@ func (g *gateway) checkSuspicions() {
 func (g *gateway) sendCanary(c pool.Canary) {
 	r, p := g.run, g.run.pod(c.Pod.ID)
 	j := &job{call: call{prompt: 2, tokens: 1}}
-	report := func(sight core.Sight) {
+	report := func(sight core.ObservationKind) {
 		if !j.gone {
 			j.gone = true
 			g.pool.CanaryDone(r.clock.Time(), c, sight)
@@ -77,9 +77,9 @@ func (a *attempt) startCopy(why evict.Reason) {
 		c.job.tokens = max(1, c.job.tokens-a.job.made)
 	}
 	c.search = a.search.Fork(&c.request)
-	c.search.Shun(place.Place{Pod: a.lease})
+	c.search.Ban(place.Place{Pod: a.lease})
 	a.copy = c
-	c.enter(c.search.QueuedCopy(g.limits.LongestWait), func(now time.Time, line admit.Line) admit.Verdict {
+	c.enter(c.search.QueuedCopy(g.limits.LongestWait), func(now time.Time, line admit.QueueState) admit.TryResult {
 		if !evict.KeepsWaiting(a.lease.Condition(now), why, g.copies.Credit(now, a.request.Model)) {
 			return admit.Done
 		}

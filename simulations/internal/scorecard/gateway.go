@@ -25,7 +25,7 @@ type gateway struct {
 	pool     *pool.Pool
 	prefixes prefix.Index
 	limits   admit.Options
-	queues   *admit.Lines
+	queues   *admit.Queues
 	places   place.Places
 	copies   evict.Budgets
 	reports  pool.ReportSchedule
@@ -46,9 +46,9 @@ func (r *run) newGateway(policy Policy) *gateway {
 		tune(&o)
 	}
 	g.pool = pool.New(o)
-	g.places = place.Places{Pool: g.pool, Guests: new(place.Guests)}
+	g.places = place.Places{Pool: g.pool, SpilledIn: new(place.SpilledIn)}
 	g.limits.Rand = func(most time.Duration) time.Duration { return most / 2 }
-	g.queues = admit.NewLines(g.limits)
+	g.queues = admit.NewQueues(g.limits)
 	g.discover(false)
 	r.repeat(pool.TickEvery, func() { g.pool.Tick(r.clock.Time()) })
 	r.repeat(pool.CanariesEvery, g.checkSuspicions)

@@ -191,10 +191,10 @@ func flood(bound int, lightKey string) (heavy, light []time.Duration, refused in
 	w, free := newWorld(1, false), 32
 	o := admit.DefaultOptions()
 	o.Bound, o.MaxWait = bound, 30*time.Second
-	lines := admit.NewLines(o)
+	lines := admit.NewQueues(o)
 	offer := func(key string, waits *[]time.Duration, refused *int) {
 		since := w.Time()
-		try := func(now time.Time, _ admit.Line) admit.Verdict {
+		try := func(now time.Time, _ admit.QueueState) admit.TryResult {
 			if free == 0 {
 				return admit.Wait
 			}

@@ -32,7 +32,7 @@ const (
 const scopeBits = 20
 
 type addresses struct {
-	crowd  *Crowd
+	crowd  *Generator
 	blocks map[string]*block
 }
 

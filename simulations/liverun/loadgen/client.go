@@ -16,7 +16,7 @@ import (
 
 // clientNet is a /24 network whose requests share connections.
 type clientNet struct {
-	crowd    *Crowd
+	crowd    *Generator
 	place    *place
 	prefix   netip.Prefix
 	resolver *resolver
@@ -143,7 +143,7 @@ func (q *request) lookup(ctx context.Context) ([]int, error) {
 }
 
 // regionsAt maps gateway addresses to region indexes.
-func (c *Crowd) regionsAt(addrs []netip.Addr) ([]int, error) {
+func (c *Generator) regionsAt(addrs []netip.Addr) ([]int, error) {
 	var out []int
 	for _, a := range addrs {
 		if r, ok := c.regionAt[a]; ok {

@@ -18,7 +18,7 @@ import (
 // load is a stream of requests for one model. It draws random numbers in the same order as the
 // virtual-time simulator, so that a seed gives the same clients, arrival times and lengths in both.
 type load struct {
-	crowd     *Crowd
+	crowd     *Generator
 	spec      *simulations.Load
 	rng       *rand.Rand
 	rate      float64
@@ -32,7 +32,7 @@ type surge struct {
 	fault *simulations.Fault
 }
 
-func (c *Crowd) newLoad(i int) (*load, error) {
+func (c *Generator) newLoad(i int) (*load, error) {
 	d := c.opts.Drill
 	l := &load{crowd: c, spec: &d.Load[i], rng: engine.LoadDraws(d, i), maxFactor: workload.MaxFactor(d, &d.Load[i])}
 	if l.spec.Shape == "trace" {
@@ -89,7 +89,7 @@ func (l *load) factor(p *place) float64 {
 }
 
 // Surge starts the surge described by f and returns a function that ends it.
-func (c *Crowd) Surge(f *simulations.Fault) (func(), error) {
+func (c *Generator) Surge(f *simulations.Fault) (func(), error) {
 	s := &surge{near: map[string]bool{}, fault: f}
 	var closest *place
 	for name, p := range c.places {

@@ -43,8 +43,8 @@ type Region struct{ Gateway netip.AddrPort }
 // Director is where a director's name server and redirector listen.
 type Director struct{ DNS, Redirect netip.AddrPort }
 
-// Crowd generates a drill's client load. Create one with [New].
-type Crowd struct {
+// Generator generates a drill's client load. Create one with [New].
+type Generator struct {
 	opts      Options
 	began     time.Time
 	clients   []*clientNet
@@ -71,8 +71,8 @@ type place struct {
 }
 
 // New creates a drill's clients and resolvers without starting them.
-func New(o Options) (*Crowd, error) {
-	c := &Crowd{opts: o, places: map[string]*place{}, regionAt: map[netip.Addr]int{}, kinds: make([][]*resolver, len(o.Drill.Clients.Resolvers)),
+func New(o Options) (*Generator, error) {
+	c := &Generator{opts: o, places: map[string]*place{}, regionAt: map[netip.Addr]int{}, kinds: make([][]*resolver, len(o.Drill.Clients.Resolvers)),
 		inFlight: make([]atomic.Int64, len(o.Regions)), errors: map[string]int{},
 	}
 	for i, r := range o.Regions {
@@ -92,11 +92,11 @@ func New(o Options) (*Crowd, error) {
 }
 
 // Overrides returns the geolocation entries that directors need to locate the clients.
-func (c *Crowd) Overrides() []Override { return c.overrides }
+func (c *Generator) Overrides() []Override { return c.overrides }
 
 // Run generates load, timed from began, and returns when the drill is over and all requests
 // have ended, or ctx is canceled.
-func (c *Crowd) Run(ctx context.Context, began time.Time) {
+func (c *Generator) Run(ctx context.Context, began time.Time) {
 	c.began = began
 	var all sync.WaitGroup
 	for _, l := range c.loads {
@@ -111,11 +111,11 @@ func (c *Crowd) Run(ctx context.Context, began time.Time) {
 
 // Asking returns the number of requests in flight at a region, from connect to last byte. A request
 // that was forwarded to another region counts there once the response headers name that region.
-func (c *Crowd) Asking(region int) int { return int(c.inFlight[region].Load()) }
+func (c *Generator) Asking(region int) int { return int(c.inFlight[region].Load()) }
 
-func (c *Crowd) since() time.Duration { return time.Since(c.began) }
+func (c *Generator) since() time.Duration { return time.Since(c.began) }
 
-func (c *Crowd) record(r simulations.Request) {
+func (c *Generator) record(r simulations.Request) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.opts.Record(r)
@@ -125,14 +125,14 @@ func (c *Crowd) record(r simulations.Request) {
 var address = regexp.MustCompile(`\d+\.\d+\.\d+\.\d+(:\d+)?`)
 
 // countError records a failed attempt.
-func (c *Crowd) countError(err error) {
+func (c *Generator) countError(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.errors[address.ReplaceAllString(err.Error(), "ADDRESS")]++
 }
 
 // Errors returns the most frequent client errors with their counts, up to the given number.
-func (c *Crowd) Errors(most int) []string {
+func (c *Generator) Errors(most int) []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	kinds := slices.SortedFunc(maps.Keys(c.errors), func(a, b string) int {
@@ -146,7 +146,7 @@ func (c *Crowd) Errors(most int) []string {
 }
 
 // placeOf returns the named location, creating it on first use.
-func (c *Crowd) placeOf(name string) (*place, error) {
+func (c *Generator) placeOf(name string) (*place, error) {
 	if p := c.places[name]; p != nil {
 		return p, nil
 	}
@@ -180,21 +180,21 @@ func (c *Crowd) placeOf(name string) (*place, error) {
 	return p, nil
 }
 
-func (c *Crowd) rtt(from core.Location, to string) (core.Micros, error) {
+func (c *Generator) rtt(from core.Location, to string) (core.Micros, error) {
 	at, err := c.opts.Drill.Locate(to)
 	return core.MicrosOf(globe.RTT(from, at)), err
 }
 
 // Lose takes all resolvers of a kind down if out is true, and restores them otherwise. kind is an
 // index into the drill's Clients.Resolvers.
-func (c *Crowd) Lose(kind int, out bool) {
+func (c *Generator) Lose(kind int, out bool) {
 	for _, r := range c.kinds[kind] {
 		r.down.Store(out)
 	}
 }
 
 // populate creates the clients and resolvers, each with its own /24.
-func (c *Crowd) populate() error {
+func (c *Generator) populate() error {
 	population, err := engine.PopulationOf(c.opts.Drill)
 	if err != nil {
 		return err

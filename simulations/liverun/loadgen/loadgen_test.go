@@ -33,7 +33,7 @@ want: [{errors: 0}]
 `
 
 // world returns a load generator whose clients are routed to one test handler.
-func world(t *testing.T, sdk string, gateway http.HandlerFunc) (*Crowd, *[]simulations.Request) {
+func world(t *testing.T, sdk string, gateway http.HandlerFunc) (*Generator, *[]simulations.Request) {
 	t.Helper()
 	d, err := simulations.Parse("small.yaml", []byte(fmt.Sprintf(small, sdk)))
 	if err != nil {
@@ -66,7 +66,7 @@ func world(t *testing.T, sdk string, gateway http.HandlerFunc) (*Crowd, *[]simul
 }
 
 // runNow backdates the start of the drill, so that all requests are due at once.
-func runNow(t *testing.T, c *Crowd) { c.Run(t.Context(), time.Now().Add(-c.opts.Drill.For)) }
+func runNow(t *testing.T, c *Generator) { c.Run(t.Context(), time.Now().Add(-c.opts.Drill.For)) }
 
 // TestResponseOutcomes checks how complete, truncated and error responses are recorded.
 func TestResponseOutcomes(t *testing.T) {

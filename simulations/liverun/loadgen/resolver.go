@@ -18,7 +18,7 @@ import (
 
 // resolver is a caching DNS resolver shared by several clients.
 type resolver struct {
-	crowd  *Crowd
+	crowd  *Generator
 	spec   *simulations.Resolver
 	place  *place
 	prefix netip.Prefix
@@ -41,7 +41,7 @@ type entry struct {
 	got, ends time.Time
 }
 
-func newResolver(c *Crowd, spec *simulations.Resolver, p *place, prefix netip.Prefix) *resolver {
+func newResolver(c *Generator, spec *simulations.Resolver, p *place, prefix netip.Prefix) *resolver {
 	return &resolver{crowd: c, spec: spec, place: p, prefix: prefix, entries: map[entryKey]*entry{}}
 }
 

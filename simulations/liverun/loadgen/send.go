@@ -91,7 +91,7 @@ func (q *request) send(ctx context.Context, region int) error {
 }
 
 // regionIndex returns the index of the named region, or other if it is unknown.
-func (c *Crowd) regionIndex(id core.RegionID, other int) int {
+func (c *Generator) regionIndex(id core.RegionID, other int) int {
 	for i := range c.opts.Drill.World.Regions {
 		if c.opts.Drill.World.Regions[i].Name == id {
 			return i

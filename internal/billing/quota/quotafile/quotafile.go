@@ -37,8 +37,8 @@ type Options struct {
 	Registry *prometheus.Registry
 }
 
-// Keeper holds the ledgers and saves them. Create it with [New].
-type Keeper struct {
+// Store holds the ledgers and saves them. Create it with [New].
+type Store struct {
 	// Ledger and Months are the daemon's daily and monthly ledgers.
 	Ledger, Months *quota.Ledger
 
@@ -51,8 +51,8 @@ type Keeper struct {
 }
 
 // New creates the ledgers and loads the saved counts.
-func New(o Options) *Keeper {
-	k := &Keeper{
+func New(o Options) *Store {
+	k := &Store{
 		Ledger: quota.New(o.Name, rand.Uint64(), o.Now()), Months: quota.NewMonthly(o.Name, rand.Uint64(), o.Now()),
 		opts: o, failed: newFailedSavesCounter(o.Registry),
 	}
@@ -64,7 +64,7 @@ func New(o Options) *Keeper {
 
 // Load merges the saved counts into the ledgers. An unusable file is logged and renamed rather than treated as an error,
 // because peers can usually supply the counts. It must not be called while [Keeper.Run] runs.
-func (k *Keeper) Load() {
+func (k *Store) Load() {
 	o := k.opts
 	if o.Path == "" {
 		return
@@ -97,13 +97,13 @@ func (k *Keeper) Load() {
 	}
 }
 
-func (k *Keeper) changes() [2]uint64 {
+func (k *Store) changes() [2]uint64 {
 	return [...]uint64{k.Ledger.Stats().Changes, k.Months.Stats().Changes}
 }
 
 // Run saves the counts whenever they have changed, and once more when ctx is canceled. It
 // creates no file until something has been counted. It always returns nil.
-func (k *Keeper) Run(ctx context.Context) error {
+func (k *Store) Run(ctx context.Context) error {
 	if k.opts.Path == "" {
 		return nil
 	}
@@ -116,7 +116,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 }
 
 // save saves the counts if they have changed.
-func (k *Keeper) save() {
+func (k *Store) save() {
 	changes := k.changes()
 	if changes == k.saved {
 		return
@@ -135,7 +135,7 @@ func (k *Keeper) save() {
 }
 
 // write appends the changed counts to the file if it can, and otherwise writes all of them.
-func (k *Keeper) write() (err error) {
+func (k *Store) write() (err error) {
 	path, file := k.opts.Path, k.file
 	since := func(changes [2]uint64) []quota.Entry {
 		return append(k.Ledger.DailySince(k.opts.Now(), changes[0]), k.Months.DailySince(k.opts.Now(), changes[1])...)

@@ -25,13 +25,13 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 )
 
-func open(path string) (*Keeper, *strings.Builder) {
+func open(path string) (*Store, *strings.Builder) {
 	log := &strings.Builder{}
 	return New(Options{Name: "a", Path: path, Now: time.Now, Logger: slog.New(slog.NewTextHandler(log, nil)), Registry: prometheus.NewRegistry()}), log
 }
 
 // spend uses tokens out of a daily limit of 100, and reports whether the request was admitted.
-func spend(k *Keeper, tokens int64) bool {
+func spend(k *Store, tokens int64) bool {
 	g, _ := k.Ledger.Admit(time.Now(), "k", quota.Limits{TokensPerDay: 100}, quota.Size{Choices: 1})
 	if g != nil {
 		g.Use(time.Now(), tokens)
@@ -80,7 +80,7 @@ func used(t *testing.T, data []byte, keys int) (sum int64) {
 }
 
 // charge counts one token of a key's day, month and cost.
-func charge(k *Keeper, key int) {
+func charge(k *Store, key int) {
 	id := strconv.Itoa(key)
 	k.Ledger.Spend(time.Now(), id, 1000)
 	k.Months.Spend(time.Now(), id+" tokens", 1000)

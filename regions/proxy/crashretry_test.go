@@ -208,7 +208,7 @@ type countingSpiller struct {
 }
 
 func (countingSpiller) HasTarget(_ time.Time, req core.Query) bool {
-	return !slices.Contains(req.Not, "there")
+	return !slices.Contains(req.ExcludedRegions, "there")
 }
 
 func (s countingSpiller) WithoutSparePod(*core.Query) []core.RegionID {

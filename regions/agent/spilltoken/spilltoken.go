@@ -1,8 +1,8 @@
-// Package forwardtoken implements signed, single-use spillover tokens. A token names a forwarded
+// Package spilltoken implements signed, single-use spillover tokens. A token names a forwarded
 // request's source region, API key and priority, and shows that the request must not be forwarded
 // again. The token is signed with the source region's fleet identity, sent in a header, and valid
 // briefly at one target region.
-package forwardtoken
+package spilltoken
 
 import (
 	"encoding/json"
@@ -32,8 +32,8 @@ var (
 	ErrUsed      = errors.New("spillover token was already used")
 )
 
-// Voucher is the signed content of a spillover token.
-type Voucher struct {
+// Token is the signed content of a spillover token.
+type Token struct {
 	From  core.RegionID  `json:"from"`
 	To    core.RegionID  `json:"to"`
 	Model core.ModelName `json:"model"`
@@ -55,16 +55,16 @@ type Voucher struct {
 	Nonce []byte `json:"nonce"`
 }
 
-// Guest returns the attributes that the token gives to a request spilled over
+// SpilledIn returns the attributes that the token gives to a request spilled over
 // from another region.
-func (v *Voucher) Guest() core.Guest {
-	return core.Guest{From: v.From, Model: v.Model, Key: v.Key, Team: v.Team, User: v.User, Class: v.Class, Same: v.Same, Residency: v.Residency}
+func (v *Token) SpilledIn() core.SpilledIn {
+	return core.SpilledIn{From: v.From, Model: v.Model, Key: v.Key, Team: v.Team, User: v.User, Class: v.Class, Fingerprint: v.Same, Residency: v.Residency}
 }
 
 // Issue returns the header value for a request that spills over to the given region.
 func Issue(by *fleet.Identity, to core.RegionID, req core.Query, now time.Time) string {
-	v := Voucher{
-		From: core.RegionID(by.Cert.Name), To: to, Model: req.Model, Key: req.Key, Team: req.Team, User: req.User, Class: req.Class, Same: req.Same,
+	v := Token{
+		From: core.RegionID(by.Cert.Name), To: to, Model: req.Model, Key: req.Key, Team: req.Team, User: req.User, Class: req.Class, Same: req.Fingerprint,
 		Residency: req.Residency.Geographies(), At: now.UnixMilli(), Nonce: replay.NewNonce(),
 	}
 	payload, _ := json.Marshal(v) // plain data always marshals
@@ -84,45 +84,45 @@ func NewChecker(region core.RegionID, roots *fleet.Roots) *Checker {
 }
 
 // Check verifies a token and marks it as used. Its error wraps one of the package's errors.
-func (c *Checker) Check(field string, now time.Time) (Voucher, error) {
+func (c *Checker) Check(field string, now time.Time) (Token, error) {
 	v, token, err := read(field)
 	if err != nil {
-		return Voucher{}, err
+		return Token{}, err
 	}
 	cert, err := c.signer.Verify(domain, token, now)
 	switch {
 	case err != nil:
-		return Voucher{}, fmt.Errorf("%w: %w", ErrForged, err)
+		return Token{}, fmt.Errorf("%w: %w", ErrForged, err)
 	case cert.Role != fleet.RoleRegion || cert.Name != string(v.From):
-		return Voucher{}, fmt.Errorf("%w: %q signed for %q", ErrForged, cert.Name, v.From)
+		return Token{}, fmt.Errorf("%w: %q signed for %q", ErrForged, cert.Name, v.From)
 	}
 	if v.To != c.region {
-		return Voucher{}, fmt.Errorf("%w: %q", ErrElsewhere, v.To)
+		return Token{}, fmt.Errorf("%w: %q", ErrElsewhere, v.To)
 	}
 	if v.From == c.region {
-		return Voucher{}, fmt.Errorf("%w: this region issued it", ErrElsewhere)
+		return Token{}, fmt.Errorf("%w: this region issued it", ErrElsewhere)
 	}
 	if off := now.Sub(time.UnixMilli(v.At)); off.Abs() > lifetime {
-		return Voucher{}, fmt.Errorf("%w: %v; synchronize the clocks of %s and %s", ErrTime, off.Round(time.Millisecond), v.From, c.region)
+		return Token{}, fmt.Errorf("%w: %v; synchronize the clocks of %s and %s", ErrTime, off.Round(time.Millisecond), v.From, c.region)
 	}
 	if !c.nonces.Use([replay.NonceSize]byte(v.Nonce), now) {
-		return Voucher{}, ErrUsed
+		return Token{}, ErrUsed
 	}
 	return v, nil
 }
 
 // read parses a token without verifying it.
-func read(field string) (Voucher, fleet.Token, error) {
+func read(field string) (Token, fleet.Token, error) {
 	token, err := fleet.ParseToken(field)
 	if err != nil {
-		return Voucher{}, token, fmt.Errorf("%w: %w", ErrMalformed, err)
+		return Token{}, token, fmt.Errorf("%w: %w", ErrMalformed, err)
 	}
-	var v Voucher
+	var v Token
 	if err := json.Unmarshal(token.Message, &v); err != nil {
-		return Voucher{}, token, fmt.Errorf("%w: %w", ErrMalformed, err)
+		return Token{}, token, fmt.Errorf("%w: %w", ErrMalformed, err)
 	}
 	if len(v.Nonce) != replay.NonceSize || v.From.Validate() != nil {
-		return Voucher{}, token, ErrMalformed
+		return Token{}, token, ErrMalformed
 	}
 	return v, token, nil
 }
