@@ -263,8 +263,13 @@ class LoneGateway(Proxy):
     binary: Path | None = None
 
     @property
+    def admin_host(self) -> str:
+        """The admin API needs TLS except on loopback. A host with another address has a namespace of its own."""
+        return self.host if self.host.startswith("127.") else "127.0.0.1"
+
+    @property
     def admin(self) -> str:
-        return http_url(self.host, ADMIN_PORT)
+        return http_url(self.admin_host, ADMIN_PORT)
 
     def home(self, fleet: Fleet) -> Path:
         return fleet.folder / self.name
@@ -291,15 +296,15 @@ class Serve(LoneGateway):
 
     def configure(self, fleet: Fleet) -> list[str]:
         """Writes the file of settings, if any, and returns the command that starts the gateway."""
-        flags = [f"--listen={self.host}:{HTTP_PORT}", f"--admin={self.host}:{ADMIN_PORT}", *self.flags]
+        command = self.command(fleet, "serve", f"--listen={self.host}:{HTTP_PORT}", *self.flags)
         if self.settings or self.reloads:
-            config = write_config(fleet, self.name, self.host, agent={"backends": self.backends, **self.settings})
-            return self.command(fleet, "serve", *flags, f"--config={config}")
-        return self.command(fleet, "serve", *flags, *(f"--backend={url}" for url in self.backends))
+            agent = {"backends": self.backends, **self.settings}
+            return [*command, f"--config={write_config(fleet, self.name, self.admin_host, agent=agent)}"]
+        return [*command, f"--admin={self.admin_host}:{ADMIN_PORT}", *(f"--backend={url}" for url in self.backends)]
 
     def start(self, fleet: Fleet) -> None:
         fleet.start(self.name, *self.configure(fleet))
-        wait_for_backends(fleet, self.host, len(self.backends))
+        wait_for_backends(fleet, self.admin_host, len(self.backends))
 
 
 @dataclass(frozen=True)
@@ -311,13 +316,13 @@ class LoneAgent(LoneGateway):
 
     def start(self, fleet: Fleet) -> None:
         agent = {"listen": [f"{self.host}:{HTTP_PORT}"], "discovery": [{"type": "static", "pods": self.pods}]}
-        config = write_config(fleet, self.name, self.host, agent={**agent, **self.settings})
+        config = write_config(fleet, self.name, self.admin_host, agent={**agent, **self.settings})
         fleet.start(self.name, *self.command(fleet, "agent", "--config", str(config)))
 
         def ready(rows: Any) -> bool:
             return len({row["id"] for row in rows if row["state"] == "ready" and self.counts(row)}) == len(self.pods)
 
-        wait_for_pods(fleet, self.host, ready)
+        wait_for_pods(fleet, self.admin_host, ready)
 
 
 @dataclass(frozen=True)

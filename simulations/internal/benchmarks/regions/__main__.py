@@ -26,7 +26,9 @@ def list_traces(folder: str) -> list[Path]:
 
 def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
-        prog="make suite NAME=bench-regions", description=__doc__, formatter_class=argparse.ArgumentDefaultsHelpFormatter
+        prog="make suite NAME=bench-regions",
+        description=__doc__,
+        formatter_class=argparse.ArgumentDefaultsHelpFormatter,
     )
     add = parser.add_argument
     add("--situations", type=list_of(SITUATIONS), default=",".join(SITUATIONS), help="the situations to run")

@@ -19,7 +19,9 @@ EXIT_UNFAIR = 3
 
 def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
-        prog="make suite NAME=bench-routing", description=__doc__, formatter_class=argparse.ArgumentDefaultsHelpFormatter
+        prog="make suite NAME=bench-routing",
+        description=__doc__,
+        formatter_class=argparse.ArgumentDefaultsHelpFormatter,
     )
     routers = [*GATEWAYS, *RIVALS]
     traces = [load.trace for load in LOADS.values() if load.trace]

@@ -38,7 +38,11 @@ def parse_options() -> argparse.Namespace:
     add("--previous", type=Path, help="the binary of an earlier release, for the row 'previous'")
     add("--step", action="append", choices=STEPS, help="run only this step; may be repeated")
     add("--rows", type=list_of(ROWS), default=[], help=f"some of {','.join(ROWS)}, instead of the step's own")
-    add("--traces", type=Path, help="the folder of make suite NAME=bench-routing; without it, conversations are generated")
+    add(
+        "--traces",
+        type=Path,
+        help="the folder of make suite NAME=bench-routing; without it, conversations are generated",
+    )
     add("--seed", type=int, default=1, help="selects the conversations")
     add("--speed", type=positive_number, help="of pods and clients, but not Rhumb's timers (default: 1; regions: 3)")
     options = parser.parse_args()
