@@ -27,5 +27,5 @@
 //   - Daemon: node (start at planloop.go; config reload is in reload.go), redirect, adminapi, acme, journal.
 //   - Planning: controller, mincostflow (its solver), policy.
 //   - Inputs: clientstats, geo, latency, capacitycap.
-//   - Change safety: canary (config impact), preflight (override impact), today (shadow comparison).
+//   - Change safety: impact (of a configuration), preflight (of an override), shadow (comparison with another DNS service).
 package director

@@ -4,8 +4,9 @@
 //   - agent assembles and runs the rest. Its subpackages find pods (discovery),
 //     check them (probe), read their metrics (signals) and compute demand (scale).
 //   - gateway accepts, authenticates and validates requests.
-//   - placement decides where a request goes (place): into a queue (admit), to
-//     another region (spill), or to a further attempt (retry).
+//   - placement owns the pool, the queues and the budgets, and decides where a
+//     request goes (place): into a queue (admit), to another region (spill), or
+//     to a further attempt (retry).
 //   - pool assigns requests to pods (balance), and decides whether a pod gets
 //     any (verdict) and how many (capacity).
 //   - caches follows what the pods' prefix caches hold (prefix), estimates

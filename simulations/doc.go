@@ -5,11 +5,11 @@
 //
 // Suggested reading order:
 //
-//  1. drill.go, timeline.go and expect.go: the drill format.
+//  1. drill.go, timeline.go, faults.go and expect.go: the drill format.
 //  2. parse.go, defaults.go and validate.go: loading a drill.
 //  3. recorder.go, measure.go and result.go: measuring a run.
 //  4. Package engine: the virtual-time runner.
-//  5. Packages stage and gameday: the multi-process and real-fleet runners.
+//  5. Packages liverun and gameday: the multi-process and real-fleet runners.
 //  6. Packages baseline, campaign and report: comparing routing policies.
 //
 // README.md lists the remaining packages.

@@ -18,6 +18,8 @@
 //   - permit.go: checking a queued request's key again.
 //   - routing.go, targets.go: choosing the target of a route, among those that are up.
 //   - forward.go, provider.go: the one loop that tries a target, the next one, the fallback and hosted providers.
+//   - tenant.go: giving a request its tenant's cache salt, Triton IDs and names of media.
+//   - cachehits.go: hiding a response's cached tokens from one of several tenants, unless the pod is known to obey the salt.
 //   - bill.go: billing a request once, also if it has moved.
 //   - ollama.go, ollama_lists.go: Ollama's own API.
 //   - grpc_prompt.go: placing a gRPC request by its prompt. Package lanes splits a gRPC stream by model.

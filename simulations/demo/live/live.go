@@ -1,6 +1,6 @@
 // Package live runs the demo cluster with every pod, agent and director as a separate
 // process. Keys and configuration are in files, as in production, and faults are injected
-// with signals. Package world runs the same cluster in a single process.
+// with signals. Package inprocess runs the same cluster in a single process.
 package live
 
 import (
