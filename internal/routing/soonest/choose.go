@@ -9,18 +9,18 @@ import (
 // Request describes the request to place.
 type Request struct {
 	PromptBytes int
-	// Tokens is the size of a long prompt that needs room in a cache, and otherwise 0.
+	// Tokens is the room that a long prompt needs in a prefix cache. It is 0 for other prompts.
 	Tokens float64
-	// BytesPerSecond is the rate at which a pod reads prompts, or 0 if caches do not count.
+	// BytesPerSecond is the rate at which a pod reads (prefills) prompts. If it is 0, cached text does not affect the choice.
 	BytesPerSecond float64
-	// SharedUses is the number of recent requests that began with the text which the home region has cached, such as a document.
-	// It is 0 if that text is a conversation's own history.
+	// SharedUses is the number of recent requests whose prompts began with the same cached text as this one, such as a document.
+	// It is 0 if the text that the home region has cached is the conversation's own history.
 	SharedUses float64
 	// Text is the shared text of which the prompt mostly consists, if any.
 	Text Text
 	// MayQueue means that the request is about to join the back of the home region's queue, and may join another instead.
 	MayQueue bool
-	// IsHeld means that the home region's caches are full, so that the request must wait for room there.
+	// IsHeld means that the home region's caches are full, so the request would have to wait for room if it stayed.
 	IsHeld bool
 }
 
@@ -30,34 +30,40 @@ type Region struct {
 	// RTT is the round trip to the region, and Upload the further time that the request's body would take.
 	RTT, Upload time.Duration
 
-	// Wait is the time until the request would get a slot. Backlog is the time that a pod then needs for earlier prompts.
+	// Wait is the time until the request would get a slot. Backlog is the further time until its pod has read earlier prompts.
 	Wait, Backlog time.Duration
 	// Service is how long a request holds its slot on average, or 0 if that is unknown.
 	Service time.Duration
-	// Speed is that of the pods, whatever their load.
+	// Speed is how fast the pods are, regardless of their load.
 	Speed core.Speed
-	// Pods counts the pods in rotation, and Requests the requests that they have or will get. Sent is how many of those
-	// the home region has sent, less those that it has from there. Cold is how many it has sent with long prompts that were new there.
+	// Pods counts the pods in rotation, and Requests the requests that are there or on their way. Sent is the number of those
+	// that the home region has sent, minus the number that this region has sent to the home region. Cold is the number that the
+	// home region has sent with long prompts that this region had not cached.
 	Pods, Requests, Sent, Cold float64
 
-	// Cached is the bytes of the prompt that a pod is expected to have. Continues means that they are an earlier turn.
+	// Cached is how many bytes of the prompt a pod there is expected to have cached. Continues means that those bytes are an
+	// earlier turn of the request's conversation.
 	Cached    int
 	Continues bool
-	// Evicted is the mean bytes that recent turns have had to read again.
+	// Evicted is how many bytes recent turns had to read again on average, because the cache had evicted them.
 	Evicted float64
 	Room    Room
 	// Free is the share of the caches that conversations leave free, or 1 if that is unknown.
 	Free float64
 
-	// HasSlot means that the home region may use a free slot there. MayQueue means that the request may wait there instead.
+	// HasSlot means that a slot is free there, and within the home region's spillover budget. MayQueue means that the request may
+	// wait in that region's queue if there is no such slot.
 	HasSlot, MayQueue bool
-	// HasConversation means that the request's conversation has moved there, and that the request may wait for a slot to follow it.
+	// HasConversation means that the request's conversation has moved there, and that the request may still wait for a slot
+	// there.
 	HasConversation bool
-	// IsHelper is explained in the package comment, and Keeps in keep.go.
+	// IsHelper means that the request may go there merely to finish sooner; see the package comment. Keeps means that the region
+	// is one of those chosen to cache the request's shared text; see [Keepers].
 	IsHelper, Keeps bool
 	// HasCacheRoom means that the request has no room in the home region's caches, and has room in this region's.
 	HasCacheRoom bool
-	// OtherWeights means that the region would answer with other weights than the home region. No gain in speed is worth that.
+	// OtherWeights means that the region serves the model with different weights than the home region. Its answers could differ,
+	// so no request goes there just for speed.
 	OtherWeights bool
 	// Barred rules the region out for this request.
 	Barred bool
@@ -65,7 +71,8 @@ type Region struct {
 
 // Room describes a region's caches, in tokens.
 type Room struct {
-	// Size is 0 if it is unknown. Used includes the request. Away is what the region's conversations use in other regions.
+	// Size is the capacity, or 0 if it is unknown. Used includes this request. Away is what the conversations of the region's
+	// clients use in other regions.
 	Size, Used, Away float64
 }
 
@@ -73,7 +80,7 @@ type Room struct {
 type Choice struct {
 	// Region is nil if the request should stay at home.
 	Region *Region
-	// Reason names the gain that decides.
+	// Reason names the main way in which that region saves time.
 	Reason Reason
 }
 
@@ -88,7 +95,7 @@ const (
 	CacheRoom   Reason = "cache-room"
 )
 
-// The reasons for which a request leaves without a comparison.
+// The reasons for which a request leaves its region although [Choose] has not picked another.
 const (
 	QueueOverflow Reason = "queue-overflow"
 	NoLocalPod    Reason = "no-local-pod"
@@ -118,15 +125,16 @@ func Choose(req *Request, home *Region, targets []Region) (best Choice) {
 	return best
 }
 
-// gains holds the seconds that a target saves. A loss is negative.
+// gains holds the seconds that a request saves by going to a target instead of staying at home. A loss is negative.
 type gains struct {
 	wait, reading       float64 // in this turn
 	travel, batch, pace float64 // in each turn
 	room                float64 // in all later turns
-	margin              float64 // in each turn, by which the home region must be faster before a conversation returns
+	margin              float64 // in each turn: what the home region must save before a moved conversation returns
 }
 
-// total returns what the target saves if the conversation stays there, or if only this turn goes there, whichever is more.
+// total returns the seconds saved if the whole conversation moves to the target, or if only this turn goes there, whichever is
+// more.
 func (g gains) total(turns float64) float64 {
 	staying := g.wait + g.reading + turns*(g.travel+g.batch+g.pace+g.margin) + g.room
 	visiting := g.wait + min(0, g.reading) + g.travel + min(0, g.batch+g.pace)
@@ -135,7 +143,7 @@ func (g gains) total(turns float64) float64 {
 
 func (g gains) reason(turns float64) Reason {
 	switch most := max(g.wait, turns*(g.batch+g.pace), g.room); {
-	case g.reading > max(0, -turns*g.travel): // that alone takes the request there
+	case g.reading > max(0, -turns*g.travel): // the cached text alone pays for the travel
 		return CachedThere
 	case g.wait == most:
 		return ShorterWait

@@ -12,63 +12,71 @@ import (
 const Turns = 8
 
 const (
-	// Each halvingBytes of prompts in a batch slow it down by the time that a request takes alone. The figure is that of an 8B model
-	// on an H100. Larger models slow down more, so the gain is rarely overestimated.
+	// A pod's batch is the requests that it runs together. Each halvingBytes of prompts in the batch add to a request's duration
+	// the time that it would take alone. The figure is that of an 8B model on an H100. Larger models slow down more, so the gain
+	// from a smaller batch is rarely overestimated.
 	halvingBytes = 1_000_000
 
-	// A prompt of under shortBytes does not leave for a faster batch. The hop would be a large part of its time to first token,
-	// and directors move such load by DNS, which adds no hop.
+	// A request whose prompt is under shortBytes does not leave for a smaller batch. The hop would be a large part of its time to
+	// first token, and directors move such load by DNS, which adds no hop.
 	shortBytes = 32_000
 
-	// A faster batch must save worthwhile of a request's time, because leaving costs traffic and adds a region that can fail.
-	// It must also save extraTrips round trips, because users notice a later first token more than a slower stream.
-	// A conversation that has moved returns only for as much, so that it does not move back and forth.
+	// A request leaves for faster generation only if that saves the fraction worthwhile of its service time, because leaving
+	// costs traffic and adds a region that can fail. It must also save extraTrips round trips, because users notice a later first
+	// token more than a slower stream. A conversation that has moved returns only for the same saving, so that it does not move
+	// back and forth.
 	worthwhile = 0.03
 	extraTrips = 2
 
-	// Differences of demand up to these many standard deviations are chance, and move nothing. Conversations last much longer than
-	// requests, so a smaller difference between them is worth evening out.
+	// Two regions' demand must differ by more than this many standard deviations before requests move, because less may be
+	// chance. requestSigmas applies to running requests, and contextSigmas to cached conversations. Those last much longer, so a
+	// smaller difference is worth evening out.
 	requestSigmas = 2.5
 	contextSigmas = 1
 
-	// A conversation changes its region for a faster batch only if one turn gains rereadWeight times the time to read it again.
+	// A conversation changes regions for a smaller batch only if one turn saves rereadWeight times what it takes to read its
+	// history again.
 	rereadWeight = 2
 
-	// Evictions begin at ampleFill of the caches, because conversations grow and do not divide evenly among pods. In full caches
-	// they cost one reading of the prompt in each turn. In caches that overflow, they cost overflowReadings.
+	// Evictions begin when the caches are filled to the fraction ampleFill, because conversations grow and do not divide evenly
+	// among pods. When the caches are full, each turn is assumed to read its whole prompt again. When they are overfull, the cost
+	// rises to at most overflowReadings times that.
 	ampleFill        = 0.5
 	overflowReadings = 4
 
-	// assumedBytesPerSecond values the room in the caches while the pods' rate of reading is unknown.
+	// assumedBytesPerSecond stands in for [Request.BytesPerSecond] in the cost of evictions, while that rate is unknown.
 	assumedBytesPerSecond = 50_000
 
-	// minBacklog is the shortest wait behind other prompts that counts. Long prompts saturate an engine while most of its slots are free.
+	// minBacklog is the shortest [Region.Backlog] at home for which a request may leave. Free slots do not rule out such a wait:
+	// long prompts saturate an engine while most of its slots are free.
 	minBacklog = 500 * time.Millisecond
 
-	// A request changes queues only if that shortens its wait by queueMargin of a service time.
+	// A request joins another region's queue only if that shortens its wait by the fraction queueMargin of a service time.
 	queueMargin = 0.15
 
-	// Two regions even out their queues while the result is a wait of at most sharedRounds service times. They go on beyond that if
-	// both are overloaded, which shows in two ways: the home region has under guestShare of the target's requests, and that much help
-	// keeps its wait within floodRatio of the target's. Otherwise it has a flood, which gets only the slots that others leave free.
+	// A request may join a target's queue if evening out the two queues would leave a wait of at most sharedRounds service times.
+	// Beyond that, it may only if both regions are overloaded: under spilledShare of the target's requests come from the home
+	// region, and the wait at home is at most floodRatio times the target's. Otherwise the home region alone is flooded. Its
+	// requests then take only free slots, so that the target's clients do not wait behind them.
 	sharedRounds = 3
 	spilledShare = 1.0 / 3
 	floodRatio   = 2
 )
 
-// comparison holds what the targets for one request have in common.
+// comparison holds the facts about one request that are the same for every target.
 type comparison struct {
 	req      *Request
 	home     *Region
 	turns    float64
-	sent     float64 // to all targets
+	sent     float64 // the sum of Region.Sent over the targets
 	copyCost float64
 	resident *Region // the target that has served the conversation's latest turn, or nil
 }
 
 func newComparison(req *Request, home *Region, targets []Region) comparison {
 	c := comparison{req: req, home: home, turns: 1, copyCost: copyCost(req, home, targets)}
-	// A short question can seem to continue the previous question on its document. Only text beyond the shared part is a history.
+	// A short question about a document can look like a continuation of the previous question about it. The request therefore
+	// counts as a later turn only if more than the shared text is cached.
 	hasHistory := func(r Region) bool {
 		return r.Continues && (req.Text.Bytes == 0 || r.Cached > req.Text.Bytes) && (req.SharedUses == 0 || r.Cached > home.Cached)
 	}
@@ -92,7 +100,7 @@ func (c *comparison) accepts(target *Region) bool {
 	switch {
 	case target.Barred:
 		return false
-	case target.OtherWeights: // full slots need no rule here, because the queue overflows to any region
+	case target.OtherWeights: // only for cache room; if the slots at home are full, the queue overflows to any region anyway
 		return target.HasCacheRoom && (target.HasConversation || target.HasSlot && c.req.IsHeld)
 	case target.HasConversation, target.HasSlot:
 		return true
@@ -112,7 +120,7 @@ func (c *comparison) gainsIn(target *Region) gains {
 		pace:   c.paceGain(target),
 		room:   c.roomGain(target),
 	}
-	if g.pace > 0 { // that gain rests on the target's service time, which already includes its fuller batch
+	if g.pace > 0 { // the pace gain uses the target's service time, which already reflects its larger batch
 		g.batch = max(0, g.batch)
 	}
 	if target == c.resident {
@@ -126,21 +134,21 @@ func (c *comparison) gainsIn(target *Region) gains {
 		return c.withKeepers(g, target)
 	}
 	if target.HasCacheRoom {
-		g.reading = max(0, g.reading) // the home region's caches will not keep the prompt
+		g.reading = max(0, g.reading) // the home region's cache is full, and will evict its copy anyway
 	}
 	g.room += c.evictionGain(target)
 	switch isConversation := c.turns > 1; {
 	case isConversation && g.batch*g.reading < 0:
 		g.batch = math.Copysign(max(0, math.Abs(g.batch)-rereadWeight*math.Abs(g.reading)), g.batch)
 	case !isConversation && g.batch <= 0:
-		g.reading = min(0, g.reading) // a document is read once here, and then serves all later questions
+		g.reading = min(0, g.reading) // do not follow a cached document: once read at home, it serves all later questions
 	case !isConversation && g.reading < 0:
-		g.reading /= 1 + c.req.SharedUses // the other questions on the document gain from the target's copy too
+		g.reading /= 1 + c.req.SharedUses // later questions about the document share the cost of reading it there
 	}
 	return g
 }
 
-// margin returns the seconds that a turn must save by a change of region.
+// margin returns the seconds that a turn must save to be worth a change of region.
 func (c *comparison) margin(target *Region) float64 {
 	return worthwhile*c.home.Service.Seconds() + extraTrips*target.RTT.Seconds()
 }
@@ -181,9 +189,9 @@ func (c *comparison) batchGain(target *Region) float64 {
 	return max(0, gain-c.margin(target))
 }
 
-// paceGain returns how much sooner the target's pods would finish the request, because they are faster. The gain ends once guests
-// have made the target's requests take as long as the home region's. An idle home region keeps a request, which shows
-// whether it is still slow.
+// paceGain returns how much sooner the target's pods would finish the request, because they are faster. The gain ends once
+// spilled-in requests have made the target's service time as long as the home region's. An idle home region keeps the request,
+// because only serving it shows whether that region is still slow.
 func (c *comparison) paceGain(target *Region) float64 {
 	service := c.home.Service.Seconds()
 	if slowdown := target.Speed.Slowdown(c.home.Speed); slowdown > 1 || !target.IsHelper || c.home.Requests == 0 {
@@ -193,15 +201,17 @@ func (c *comparison) paceGain(target *Region) float64 {
 	return max(0, service-there-c.margin(target))
 }
 
-// excessDemand returns by how many requests for each pod the home region's own clients exceed the target's, beyond chance.
+// excessDemand returns how many more requests per pod the home region's own clients have than the target's, wherever those
+// requests run. It leaves out the part that chance could explain.
 func (c *comparison) excessDemand(target *Region) float64 {
 	ownHere := share{c.home.Requests + c.sent, c.home.Pods}
 	ownThere := share{max(0, target.Requests-target.Sent), target.Pods}
 	return beyondChance(ownHere, ownThere, requestSigmas)
 }
 
-// evictionGain is like roomGain, but goes by the evictions that recent turns have met. It needs no cache sizes. The home region
-// knows a target's evictions only from the few turns that it has sent, so a target that is as busy is assumed to evict as much.
+// evictionGain is like roomGain, but uses the evictions that recent turns have suffered, so it needs no cache sizes. The home
+// region learns of a target's evictions only from the few turns that it has sent there, so it assumes that a helper which is as
+// busy evicts as much.
 func (c *comparison) evictionGain(target *Region) float64 {
 	home := c.home
 	gain := (c.turns - 1) * (home.Evicted - target.Evicted) / c.req.BytesPerSecond
@@ -214,7 +224,8 @@ func (c *comparison) evictionGain(target *Region) float64 {
 	return max(0, gain)
 }
 
-// roomGain returns the time for which the conversation's later turns would read evicted text at home, but not in the target.
+// roomGain returns the seconds that the conversation's later turns save in the target, because its caches are emptier and they
+// need to read less evicted text again.
 func (c *comparison) roomGain(target *Region) float64 {
 	here, there, tokens := c.home.Room, target.Room, c.req.Tokens
 	if tokens == 0 || here.Size == 0 || there.Size == 0 {
@@ -237,7 +248,8 @@ func (c *comparison) roomGain(target *Region) float64 {
 	return (c.turns - 1) * readings * float64(c.req.PromptBytes) / cmp.Or(c.req.BytesPerSecond, assumedBytesPerSecond)
 }
 
-// readingsPerTurn returns the cost of evictions for each turn, in readings of its prompt, if conversations fill that share of the caches.
+// readingsPerTurn returns what evictions cost each turn, as a multiple of the time to read its prompt. fill is the fraction of
+// the caches that conversations use.
 func readingsPerTurn(fill float64) float64 {
 	tightness := max(0, fill-ampleFill) / (1 - ampleFill)
 	return min(tightness*tightness, overflowReadings)
@@ -246,8 +258,9 @@ func readingsPerTurn(fill float64) float64 {
 // share is a count of things that arrive at random, and the capacity that they are divided over.
 type share struct{ count, capacity float64 }
 
-// beyondChance returns by how much a exceeds b for each unit of capacity, less sigmas standard deviations. It is never negative.
-// The counts must be those without the home region's moves, or the first moves would hide the need for more.
+// beyondChance returns by how much a exceeds b per unit of capacity, minus sigmas standard deviations. It is never negative. The
+// counts must be what they would be if the home region had sent nothing away. Otherwise the first requests that it sends would
+// hide the need to send more.
 func beyondChance(a, b share, sigmas float64) float64 {
 	return max(0, a.count/a.capacity-b.count/b.capacity-sigmas*deviation(a, b))
 }

@@ -1,10 +1,12 @@
-// Package soonest chooses the region in which a request will finish soonest. [Choose] compares the home region, whose gateway
-// has the request, with each spillover target. It counts the round trip and the upload, the wait, the text to read, the speed
-// of the batch and the room in the caches.
+// Package soonest chooses the region in which a request will finish soonest. [Choose] compares the home region, whose gateway has
+// the request, with each target: a region to which that gateway may spill over. It counts the round trip, the upload, the wait
+// for a slot, the time to read the uncached part of the prompt, the speed of generation and the room in the prefix caches. A turn
+// is one request of a conversation. Later turns count too, because they are fastest where the conversation is cached.
 //
-// A target helps if directors find it sound and not slow, and the home region portable. Only such a target is sent requests for
-// faster pods or an emptier cache, or lets them join its queue. A request is portable if its gateway can send it to another
-// region cheaply. [Traffic] tells directors whether enough of a model's requests are, and whether they hold conversations.
+// A target is a helper ([Region.IsHelper]) if directors find it healthy and not slow, and the home region can send most of the
+// model's requests to other regions cheaply. Only a helper is sent a request merely because its pods are faster or its caches
+// emptier, or to wait in its queue. [Traffic] tells directors whether the home region can forward cheaply, and how
+// much of its load is conversations. [Keepers] keeps a document that many requests share from being cached in every region.
 //
 // The package has no clock, lock or I/O. Judge a change with "make drill-regions" and "make bench-regions".
 package soonest

@@ -10,28 +10,32 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
-// While the caches are short of room, a text that many requests share is kept in as few regions as its demand needs: its keepers.
-// They are the first in an order that each gateway computes from the text's hash, so gateways agree without a directory, and a
-// region that comes or goes moves little more than its own texts.
+// When the caches are short of room, a text that many requests share, such as a document, should be cached in as few regions as
+// can serve its demand. Those regions are the text's keepers, and its requests prefer them. Each gateway ranks the regions by
+// rendezvous hashing of the text and takes the first few. Gateways therefore agree without shared state, and when a region joins
+// or leaves, few texts move other than its own.
 
 const (
-	// A copy costs overflowReadings in full caches. It costs nothing up to a fill of freeCopies, or up to ampleFill if the
-	// caches have been seen to evict, which also depends on how long texts wait for their next use.
+	// Caching a text outside its keepers evicts other prompts. In full caches, that costs overflowReadings times the time to read
+	// the text. It costs nothing while the caches are filled to at most freeCopies. That limit falls to ampleFill if the caches
+	// have been seen to evict, since eviction also depends on how long a text waits for its next use.
 	freeCopies = 0.65
 
-	// keeperLoad is the share of a region's long prompts that one text may have before it gets another keeper.
+	// keeperLoad is the share of a keeper's long prompts that one text may account for. A more popular text gets another keeper.
 	keeperLoad = 0.4
 
-	// A hash divides a few dozen texts unevenly. Each request beyond a region's share of the free room therefore lowers the
-	// logarithm of its weight by surplusStep. That effect fades over about surplusMemory requests. Full caches count as leastFree.
+	// A hash divides a few dozen texts unevenly. Each request that a region gets beyond its share of the free cache room
+	// therefore lowers the logarithm of its hash weight by surplusStep, which moves texts to other regions. That effect fades
+	// over about surplusMemory requests. A region's caches count as having at least the fraction leastFree free.
 	surplusStep   = 0.03
 	surplusMemory = 1000
 	leastFree     = 0.1
 
-	// A text that is new to its keeper costs coldReadings for each other such text that one of its pods is serving.
+	// A keeper that must first read the text looks slower the more such uncached prompts it already has: the time to read the
+	// text counts coldReadings times for each of them per pod.
 	coldReadings = 2
 
-	// usualRegions is how many regions most comparisons have at most.
+	// usualRegions is enough capacity for the regions of most comparisons.
 	usualRegions = 5
 )
 
@@ -39,23 +43,25 @@ const (
 type Text struct {
 	Key   uint64 // the same at every gateway
 	Bytes int
-	// Share is the part of the gateway's recent long prompts that began with the text.
+	// Share is the fraction of the gateway's recent long prompts that began with the text.
 	Share float64
 	// Fill is how full the home region's caches would be with its conversations and all the texts that its clients share. It is
 	// 0 if their size is unknown.
 	Fill float64
-	// HasEvicted means that those caches have lost prompts in recent minutes.
+	// HasEvicted means that those caches have evicted prompts in recent minutes.
 	HasEvicted bool
 	// Free is the home region's [Region.Free].
 	Free float64
 }
 
-// Keepers chooses the keepers of one model's texts at one gateway. The zero value is ready to use.
+// Keepers chooses, for each shared text of one model, the few regions that should cache it: its keepers. Each gateway has its
+// own. The zero value is ready to use.
 type Keepers struct {
 	surplus map[core.RegionID]float64 // the requests that each region has got beyond its share
 }
 
-// Mark sets the field Keeps of the text's keepers, unless it needs all regions. isNew means that the request has not been counted yet.
+// Mark sets [Region.Keeps] on the text's keepers. It marks none if the text is so popular that it needs every region. isNew means
+// that this is the first call for the request, which then counts toward the keepers' load.
 func (k *Keepers) Mark(text Text, home *Region, targets []Region, isNew bool) {
 	among := append(make([]*Region, 0, usualRegions), home)
 	for i := range targets {
@@ -82,8 +88,8 @@ func (k *Keepers) Mark(text Text, home *Region, targets []Region, isNew bool) {
 	}
 }
 
-// claim returns a region's weighted rendezvous hash for a text. Each region has the highest for a share of all texts that equals
-// its share of the weights.
+// claim returns a region's weighted rendezvous hash score for a text. The share of all texts for which a region scores highest
+// equals its share of the weights.
 func (k *Keepers) claim(text uint64, region *Region) float64 {
 	var pair [16]byte
 	binary.LittleEndian.PutUint64(pair[:], text)
@@ -109,7 +115,8 @@ func (k *Keepers) count(among []*Region, keepers int) {
 	}
 }
 
-// copyCost returns the seconds that the request would cost in evictions outside its text's keepers, or 0 if it has none.
+// copyCost returns the seconds that evictions would cost if the request ran in a region that is not a keeper of its text. It
+// returns 0 if the text has no keepers.
 func copyCost(req *Request, home *Region, targets []Region) float64 {
 	if req.BytesPerSecond == 0 || !home.Keeps && !slices.ContainsFunc(targets, func(r Region) bool { return r.Keeps }) {
 		return 0
@@ -122,14 +129,15 @@ func copyCost(req *Request, home *Region, targets []Region) float64 {
 	return overflowReadings * tightness * float64(req.Text.Bytes) / req.BytesPerSecond
 }
 
-// withKeepers returns the gains of a target for a text that has keepers.
+// withKeepers adjusts a target's gains so that the request prefers the keepers of its text.
 func (c *comparison) withKeepers(g gains, target *Region) gains {
 	saved := max(0, g.reading)
-	g.reading -= saved // a copy that is not kept saves nothing for long
+	g.reading -= saved // having the text cached does not attract the request by itself: outside a keeper, it is soon evicted
 	switch {
 	case target.Keeps && !c.home.Keeps:
 		g.room = max(0, c.copyCost+min(c.copyCost, saved)-c.margin(target))
-		// A keeper probably has the text from other gateways. If not, texts that arrive together must not keep it reading.
+		// The keeper probably has the text already, from other gateways' requests. Reading it therefore counts only while the
+		// keeper has other uncached prompts, so that many new texts at once do not pile up there.
 		g.reading *= target.Cold / target.Pods * coldReadings
 	case c.home.Keeps && !target.Keeps:
 		g.room = -c.copyCost

@@ -6,17 +6,19 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
-// forgottenTurns is the faded count of turns at which a network's conversations have ended: five minutes after a single turn.
+// forgottenTurns is the decayed count of turns below which a network's conversations are taken to have ended. A single turn
+// decays to it in five minutes.
 const forgottenTurns = 1.0 / 1024
 
-// conversingNetworks tracks the first few client networks that hold conversations. Unused entries have no tag.
+// conversingNetworks tracks the first few client networks that have conversations in progress. Unused entries have no tag.
 type conversingNetworks [len(core.NetworkTags{})]network
 
 // network counts a network's turns and requests, and the requests of all networks since its first turn.
 type network struct {
 	tag                  core.NetworkTag
 	turns, requests, all float64
-	// share is its part of all requests as of its latest one. A network that was too busy to stay must not seem quiet once it has moved.
+	// share is the network's fraction of all requests, as of its latest request. It does not decay, because a network that was
+	// too busy to stay would seem quiet once directors had moved it.
 	share float64
 }
 
@@ -53,8 +55,8 @@ func (c *conversingNetworks) fade(kept float64) {
 	}
 }
 
-// tags returns the networks that should stay in the region. They send at most half of its requests, so that directors can still
-// move the load.
+// tags returns the networks that directors should leave in this region, where their conversations are cached. Together they send
+// at most half of its requests, so that directors can still relieve the region by moving other clients.
 func (c *conversingNetworks) tags() (tags core.NetworkTags) {
 	var held float64
 	for _, n := range c {

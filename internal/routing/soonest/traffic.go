@@ -9,23 +9,29 @@ import (
 )
 
 const (
-	// A model stops being portable when over stuckAbove of its requests are not, and is portable again below stuckBelow.
-	// Forwarding only the others would hide a full or slow region from directors, and leave the stuck requests' clients in it.
+	// A request is stuck if the gateway cannot cheaply send it to another region. The agent stops reporting
+	// [core.ModelStatus.CanForward] when over stuckAbove of a model's requests are stuck, and reports it again below stuckBelow.
+	// Forwarding only the other requests would hide a full or slow region from directors, which would then leave the stuck
+	// requests' clients in it.
 	stuckAbove, stuckBelow = 0.2, 0.1
 
-	// A model also stops being portable when its service time falls below fastBelow, which is ten long round trips. It is
-	// portable again from slowFrom.
+	// The agent also stops reporting CanForward when the service time falls below fastBelow, which is only ten long round trips.
+	// It reports it again from slowFrom.
 	fastBelow, slowFrom = 2 * time.Second, 2500 * time.Millisecond
 
-	// A turn relies on the caches if an earlier turn has left historyBytes there, which take a quarter of a second to read.
+	// A turn relies on the caches if an earlier turn has left at least historyBytes there. Reading that much again takes a
+	// quarter of a second.
 	historyBytes = 16_000
 
-	// Each such turn anchors turnWeight requests, because reading a history again costs far more than a hop. The anchored share
-	// changes in steps of anchorStep, so that chance does not move clients back and forth.
+	// Moving a conversation to another region loses its cache, which costs far more than forwarding a request. For each turn that
+	// relies on the caches, directors therefore leave turnWeight requests in the region, and its gateways forward any excess. The
+	// resulting [core.ModelStatus.StickyShare] changes in steps of anchorStep, so that chance does not move clients back and
+	// forth.
 	turnWeight = 5
 	anchorStep = 0.1
 
-	// The counts of requests halve in countHalfLife. They include priorRequests that are portable, so that a few others decide nothing.
+	// The counts of requests halve every countHalfLife. They are padded with priorRequests that can be forwarded, so that a few
+	// stuck requests or turns do not change the status.
 	countHalfLife = 30 * time.Second
 	priorRequests = 8
 )
@@ -42,7 +48,8 @@ func ReliesOnCache(home *Region, targets []Region) bool {
 	return hasHistory(*home) || slices.ContainsFunc(targets, hasHistory)
 }
 
-// Traffic describes a model's recent requests at one gateway. The zero value has seen none, and assumes that they are portable.
+// Traffic summarizes a model's recent requests at one gateway, for the status that directors plan from. The zero value has seen
+// no requests, and assumes that they can be forwarded.
 type Traffic struct {
 	Keepers Keepers
 
@@ -66,7 +73,7 @@ func (t *Traffic) Count(sample Sample) {
 	t.networks.count(sample)
 }
 
-// Describe sets the fields Portable, Anchor and Conversing of the model's status. Call it every few seconds or more often.
+// Describe sets the fields CanForward, StickyShare and Conversing of the model's status. Call it every few seconds or more often.
 func (t *Traffic) Describe(now time.Time, status *core.ModelStatus) {
 	if !t.faded.IsZero() {
 		kept := math.Exp2(-max(0, now.Sub(t.faded).Seconds()) / countHalfLife.Seconds())
@@ -90,8 +97,8 @@ func (t *Traffic) Describe(now time.Time, status *core.ModelStatus) {
 	status.Conversing = t.networks.tags()
 }
 
-// ExemptSessions clears the field Portable of each model whose balancing algorithm keeps sessions on their pods by a hash. Its
-// gateway does not recognize conversations, and would scatter a session's requests over the regions.
+// ExemptSessions clears CanForward for each model whose balancing algorithm keeps a session on its pod by a hash. The gateway
+// does not recognize such a model's conversations, and would scatter a session's requests over the regions.
 func ExemptSessions(models []core.ModelStatus, algorithmOf func(core.ModelName) string) {
 	for i := range models {
 		if slices.Contains([]string{"hash", "ip-hash", "uri-hash"}, algorithmOf(models[i].Name)) {
