@@ -7,8 +7,9 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
-// Only the gateways of a client's region know where its conversations are cached. When the plan moves some of a cell's clients by
-// load, the few networks that a sound region reports as conversing therefore stay. Their load counts as a deviation.
+// Only the gateways of a client's region know where its conversations are cached. A healthy region therefore reports a few client
+// networks that have conversations in progress ([core.ModelStatus.Conversing]). When the plan moves some of a cell's clients
+// because of load, those networks stay. Their load counts as a deviation from the planned shares.
 
 // holdersOf returns the regions in which each network has conversations, or nil if there are none.
 func holdersOf(supply []Supply) (holders map[core.NetworkTag][]uint16) {
@@ -26,8 +27,8 @@ func holdersOf(supply []Supply) (holders map[core.NetworkTag][]uint16) {
 	return holders
 }
 
-// Holder returns the nearest region in which a network has conversations, if the network should stay there instead of using the
-// drawn region. A region can keep a network from a farther one, but cannot take it from a nearer one.
+// Holder returns the nearest region in which a client network has conversations, if the network should go there. drawn is the
+// region that the split would otherwise give it. A network is never sent farther than drawn for its conversations.
 func (s *Split) Holder(unit netip.Prefix, drawn uint16) (region uint16, ok bool) {
 	if s.holders == nil {
 		return 0, false

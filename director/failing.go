@@ -6,7 +6,7 @@ import "github.com/rhumb-lb/rhumb/internal/core"
 // carry the model's whole load. If they cannot, a failing region keeps its tier and takes only what does not
 // fit elsewhere; see [planner.reservedFractions]. A model that fails everywhere is therefore routed as usual.
 //
-// A region reports only on itself, so none can have another demoted.
+// A region reports only on itself, so no region can cause another to be demoted.
 func demoteFailing(all []Supply) {
 	var load, capacity core.MilliSlots
 	for _, have := range all {

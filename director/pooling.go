@@ -8,22 +8,28 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
-// A region is pooled for a model if its gateways send each request to the region that finishes it soonest. If its clients hold
-// conversations, it also has an anchor: the share of their load that the plan leaves to its gateways to forward, because only they know
-// where each conversation is cached. The rest must fit in the region, or clients move, which spares their requests a hop.
+// A region is pooled for a model if its gateways send each request to the region that will finish it soonest; see package
+// soonest. Directors can then leave more clients in the region than it can serve, and its gateways forward the excess. That is
+// better for conversations, because only those gateways know where each one is cached. The region's sticky share
+// ([core.ModelStatus.StickyShare]) is the share of its clients' load that the plan may leave to be forwarded. The rest must fit
+// in the region. If it does not, directors move clients by DNS, which spares their requests a hop.
 
-// busyPart is the share by which a pooled region's requests per pod must exceed those of all helping regions, for it to get a larger
-// part of its targets' free slots.
+// A pooled region is busy if its requests per pod exceed the mean of all helpers by 1/busyPart. It then gets a larger part of its
+// spillover targets' free slots.
 const busyPart = 4
 
-// floodLevel is the fleet's utilization, in millionths and with its queues, from which no client leaves a pooled region.
+// floodLevel is the utilization of the whole fleet, in millionths and including queued requests, from which the plan moves no
+// clients out of a pooled region.
 const floodLevel = 1_500_000
 
-// plainlySlower is how many times as long as elsewhere finished requests must take to confirm a slowdown, whatever their sizes.
+// plainlySlower confirms a slowdown: if a region's requests take over this many times as long as another's, their sizes are not
+// taken to explain it.
 const plainlySlower = 3
 
-// markPooled marks the regions in a model's supply that help and that seek help, the pooled ones, their anchors, and the networks that
-// stay. A region that both helps and seeks help is pooled, if another region helps too.
+// markPooled sets each region's part in forwarding a model's requests. A healthy region is a helper unless it is slow, so other
+// regions may send it requests just to finish them sooner. It seeks help if its gateways can forward cheaply. A region that does
+// both is pooled, provided that there is another helper. markPooled also records the sticky shares, and the client networks that
+// should stay with their conversations.
 func (p *planner) markPooled(m core.ModelName, supply []Supply) {
 	if p.isDirected(m) {
 		return
@@ -51,15 +57,16 @@ func (p *planner) markPooled(m core.ModelName, supply []Supply) {
 		evenLoad := core.MilliSlots(mulDiv(int64(load), have.pods, pods))
 		have.stickyShare = have.status.StickyShare
 		if have.stickyShare == core.Whole {
-			have.conversing = nil // all stay
+			have.conversing = nil // all of its clients stay anyway
 		}
 		have.Slowdown = 0
 		have.isBusy = have.Now > evenLoad+evenLoad/busyPart
 	}
 }
 
-// isSlow reports whether a region's slowdown takes clients from it. Cache misses delay first tokens too, and moving the clients
-// would cause more misses. Where requests rely on the caches, finished requests must therefore confirm the slowdown.
+// isSlow reports whether a region is slow enough that clients should move away. Cache misses delay first tokens too, and moving
+// the clients would cause more misses. Where requests rely on the caches, the duration of whole requests must therefore confirm
+// the slowdown.
 func (s *Supply) isSlow(all []Supply) bool {
 	isFaster := func(other Supply) bool {
 		if other.Tier != Fit || !other.status.Speed.IsKnown() {
@@ -70,12 +77,12 @@ func (s *Supply) isSlow(all []Supply) bool {
 	return s.Slowdown > 0 && (!s.usesCaches || slices.ContainsFunc(all, isFaster))
 }
 
-// forwarded returns the most load that the plan leaves to a region's gateways to forward, if its own capacity is as given.
+// forwarded returns the most load beyond the given capacity that the plan leaves in a region, for its gateways to forward.
 func (s *Supply) forwarded(capacity microSlots) microSlots {
 	return microSlots(mulDiv(int64(capacity), int64(s.stickyShare), int64(max(1, core.Whole-s.stickyShare))))
 }
 
-// MostKept returns the load beyond which clients leave a region.
+// MostKept returns the load beyond which directors move clients out of a region.
 func (s *Supply) MostKept() core.MilliSlots {
 	return s.Target() + s.forwarded(micro(s.Capacity)).milli()
 }
@@ -84,7 +91,8 @@ func (s *Supply) MostKept() core.MilliSlots {
 func (s *Supply) keepsClients() bool { return s.Given >= s.Home }
 
 // isDirected reports whether an operator's pin, weight or rule decides where some of a model's clients go. A gateway cannot tell
-// which requests those are, so it must not move any merely to make it faster. Gateways enforce geographies and Only themselves.
+// which requests those are, so it must not move any merely to make it faster. Geographies and a request's AllowedRegions do not
+// count here, because gateways enforce them.
 func (p *planner) isDirected(m core.ModelName) bool {
 	hasRules := func(h Host) bool {
 		return (h.Model == m || h.Model == core.Apex) && h.Policy != nil
@@ -93,7 +101,8 @@ func (p *planner) isDirected(m core.ModelName) bool {
 	return p.overrides.Pinned(m) != nil || slices.ContainsFunc(p.weights, isWeighted) || slices.ContainsFunc(p.in.Hosts, hasRules)
 }
 
-// isSound reports whether nothing but load or speed would take clients from a region.
+// isSound reports whether a region is fully healthy for the model and has no clients pinned to it, so that only load or slowness
+// would move requests away from it.
 func (p *planner) isSound(region int, have *Supply) bool {
 	if have.Tier != Fit {
 		return false
@@ -104,8 +113,9 @@ func (p *planner) isSound(region int, have *Supply) bool {
 	return isReady && have.Failing == 0 && have.Aside == 0 && !hasPinnedClients
 }
 
-// steadyShares returns the proportions in which equally near regions divide a cell, or nil unless all usable regions are pooled
-// and one has an anchor. Unlike capacity after shedding, and unlike learned slots, they do not change with the load.
+// steadyShares returns the proportions in which equally near regions divide a cell's clients. It returns nil unless all usable
+// regions are pooled and one has a sticky share. Unlike capacity after shedding, and unlike learned slots, these proportions do
+// not change with the load, so clients stay where their conversations are cached.
 func steadyShares(supply []Supply, usable []bool) []int64 {
 	var anySticky, anyLearned bool
 	for i := range supply {
@@ -128,10 +138,12 @@ func steadyShares(supply []Supply, usable []bool) []int64 {
 	return shares
 }
 
-// keepClients raises the limits of pooled regions, once f has assigned each cell to its nearest regions.
+// keepClients raises the load limits of pooled regions, so that fewer of their clients are moved by DNS. Call it once f has
+// assigned each cell to its nearest regions.
 //
-// A region keeps the load that its anchor allows: in a large fleet, at most what it and its nearest targets can serve. It also
-// keeps more of its excess as the whole fleet overflows: moving a flood would only make other regions' clients wait.
+// A region keeps the load that its sticky share allows. In a large fleet, that is at most what it and its nearest spillover
+// targets can serve. It also keeps more of its excess the more the whole fleet is overloaded, because moving that load would only
+// make other regions' clients wait.
 func (p *planner) keepClients(s *Service, f *flow, limits []microSlots) {
 	var usable []int
 	var slots microSlots

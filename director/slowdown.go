@@ -29,7 +29,8 @@ func (p *planner) slowdowns(m core.ModelName) []core.Micros {
 	return out
 }
 
-// slowdown compares one of a region's speeds with those of the healthy regions, which may include it.
+// slowdown returns the delay to add to a region's RTT for one measure of speed. references are the healthy regions, which may
+// include this one. With two or more others to compare with, a delay over maxUnconfirmed needs a second comparison to confirm it.
 func slowdown(ms *core.ModelStatus, references []*core.ModelStatus, speedOf func(*core.ModelStatus) core.Speed, delay delayRule) core.Micros {
 	own := speedOf(ms)
 	var most, second core.Micros
@@ -41,7 +42,7 @@ func slowdown(ms *core.ModelStatus, references []*core.ModelStatus, speedOf func
 			most, second = max(most, extra), max(second, min(most, extra))
 		}
 	}
-	// A region's own past confirms a slowdown as well as a third region does.
+	// Being slower than it used to be confirms a region's slowdown as well as a third region would.
 	sincePast := delay(own.Took, own.SinceUsual(), ignoredChange)
 	switch compared {
 	case 0:
@@ -53,7 +54,8 @@ func slowdown(ms *core.ModelStatus, references []*core.ModelStatus, speedOf func
 	}
 }
 
-// delayRule returns what routing counts of a time that is factor times as long as elsewhere. A delay of up to ignored is 0.
+// delayRule returns the delay that routing charges a region whose requests take factor times as long as elsewhere. It returns 0
+// for a delay of up to ignored.
 type delayRule func(took core.Micros, factor float64, ignored core.Micros) core.Micros
 
 func firstTokenDelay(took core.Micros, factor float64, ignored core.Micros) core.Micros {
@@ -95,8 +97,9 @@ func withSlowdowns(rtt [][]core.Micros, slowdowns []core.Micros) [][]core.Micros
 	return out
 }
 
-// keepTrials returns one in [trialOneIn] of a slow region's clients to it. home is each cell's split by distance
-// alone. Trials ignore the region's capacity, whose estimate may be as outdated as its speed.
+// keepTrials leaves one in [trialOneIn] of a slow region's clients there, so that their requests show when it is fast again. home
+// is each cell's split by distance alone. These trials ignore the region's capacity, whose estimate may be as outdated as its
+// speed.
 func (f *flow) keepTrials(home [][]part, slowdowns []core.Micros) {
 	for c := range f.x {
 		for _, own := range home[c] {

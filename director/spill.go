@@ -13,7 +13,7 @@ import (
 // a frozen plan. Planned load takes a TTL to arrive, and a target that has filled up by then rejects spillover itself.
 func SpillRows(t *Table, latency Latency, source core.RegionID) []core.SpillRow {
 	from := indexOf(t.Regions, source)
-	if from < 0 || keepsLastView(t.Regions) { // an old view must not replace the rows from a peer
+	if from < 0 || keepsLastView(t.Regions) { // rows from an outdated view must not replace those from another director
 		return nil
 	}
 	rtt := roundTripsFrom(&t.Regions[from], t.Regions, latency)
@@ -52,7 +52,7 @@ func (t *Table) describeTargets(s *Service, from int, rtt []core.Micros, targets
 	for i := range targets {
 		to := indexOf(t.Regions, targets[i].Region)
 		m := s.Supply[to].status
-		if m == nil || m.Follows != "" { // a follower's entry has no requests
+		if m == nil || m.Follows != "" { // the entry is derived from another model's, and has no request counts
 			continue
 		}
 		targets[i].RTT = rtt[to]
@@ -133,9 +133,10 @@ func (t *Table) nearestTargets(s *Service, from int, rtt []core.Micros, eligible
 	return out
 }
 
-// doubtfulSlots returns how many of a target's guessed slots a source region should not count on. A guess can be twice the true
-// size, and a source's backlog would fill it before the pods show their limit. The target's pods are therefore taken to be as
-// large as the source's, or a little larger than they have proven, so that larger pods are still discovered.
+// doubtfulSlots returns how many of a target's estimated slots a source region should not count on. An estimate can be twice the
+// true number, and the source's queued requests would fill all those slots before the pods showed their limit. The target's pods
+// are therefore assumed to have as many slots as the source's, or a few more than they have been seen to run at once, so that
+// larger pods are still discovered.
 func (s *Service) doubtfulSlots(from, to int) core.MilliSlots {
 	source, target := s.Supply[from].status, s.Supply[to].status
 	if source == nil || source.Unproven || source.Pods.Taking() == 0 || target == nil || !target.Unproven {
@@ -147,11 +148,12 @@ func (s *Service) doubtfulSlots(from, to int) core.MilliSlots {
 	return max(0, target.Slots-max(likeSource, nextStep))
 }
 
-// provenStep is the share, as a divisor, by which spillover may exceed the slots that a target has proven.
+// Spillover may exceed the slots that a target has been seen to run at once by 1/provenStep.
 const provenStep = 8
 
-// spillClaim returns a region's weight when a target's free capacity is divided. One that is busy or has a queue counts
-// as much as all others together, because equal parts of a small target are less than a slot each.
+// spillClaim returns a region's weight when a target's free capacity is divided among the regions that spill to it. A region that
+// is busy or has a queue counts as much as all others together, because equal parts of a small target would be less than a slot
+// each.
 func (s *Service) spillClaim(region int) core.MilliSlots {
 	if have := &s.Supply[region]; have.isBusy || have.Tier == Fit && have.Wait.Duration() > longWait {
 		return core.MilliSlots(max(1, len(s.Supply)-2))
@@ -159,10 +161,10 @@ func (s *Service) spillClaim(region int) core.MilliSlots {
 	return 1
 }
 
-// leave returns the fraction of a region's load that should reconnect elsewhere: the excess over its planned load, or
-// everything if other regions are in a better tier. Without an excess the result is zero, because closing connections
-// in only one region would skew load toward the others. While an operator has frozen the plan, load added since the
-// freeze does not count as excess. Nor does the load of a pooled region, which includes other regions' requests.
+// leave returns the fraction of a region's load that should reconnect elsewhere: the excess over its planned load, or everything
+// if other regions are in a better tier. Without an excess the result is zero, because closing connections in only one region
+// would skew load toward the others. While an operator has frozen the plan, load added since the freeze does not count as excess.
+// A pooled region that keeps all its clients has no excess either, because its load includes spilled-in requests.
 func leave(s *Service, source int) core.Permille {
 	have := s.Supply[source]
 	load := min(have.Load, have.Now)

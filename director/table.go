@@ -61,9 +61,10 @@ type Service struct {
 	host   *Host         // the host whose rules apply, or nil
 	pinned int           // index of the region that the model is pinned to, or -1
 	rows   []row
-	// holders lists the regions in which each client network has conversations.
+	// holders lists the regions in which each client network has conversations; see conversing.go.
 	holders map[core.NetworkTag][]uint16
-	// followed is set if other names follow the model in only some of its regions, which need not be the nearest.
+	// followed is set if an adapter or an idle model uses this model's plan, but is served in only some of its regions. Those
+	// need not be the nearest, so spillover rows then list more targets.
 	followed bool
 }
 
@@ -98,14 +99,15 @@ type Supply struct {
 	// Failing is the fraction of Capacity that takes only overflow because the region's pods fail or stall
 	// requests: all of it while they do, and then falling to zero.
 	Failing core.Permille
-	// Aside is like [Verdict.Aside], for the model alone. It follows from Crashes, which is [Crashes.Count].
+	// Aside is like [Verdict.Aside], but for this model alone: the fraction of Capacity that takes only overflow because its pods
+	// have crashed. It follows from Crashes, which is [Crashes.Count].
 	Aside   core.Permille `json:",omitempty"`
 	Crashes int           `json:",omitempty"`
 	// TTFT is the typical time to first token of the region's own prompts, or 0 if unknown. Slowdown is added to
 	// the RTT of a region whose first tokens or whole requests are slower than elsewhere; see slowdown.go.
 	TTFT, Slowdown core.Micros
 
-	// lull is Lasting minus the average load. It holds the plan still, but has no bearing on shedding.
+	// lull is Lasting minus the average load. It keeps the plan from changing with each dip in load, but shedding ignores it.
 	lull core.MilliSlots
 	// backlog means that requests of low priority are queued. They may spill over to distant regions too.
 	backlog bool
@@ -117,12 +119,14 @@ type Supply struct {
 	status          *core.ModelStatus
 	pods            int64
 	hasLearnedSlots bool
-	// pooled and anchor are explained in pooling.go. isBusy means that a pooled region has clearly more requests for each pod
-	// than the others. A sound region helps unless it is slow, and seeks help if its requests are portable.
+	// pooled and stickyShare are explained in pooling.go. isBusy means that a pooled region has clearly more requests per pod
+	// than the others. helps means that the region is healthy and not slow, so others may send it requests just to finish them
+	// sooner. seeksHelp means that it is healthy, and that its gateways can forward requests cheaply.
 	pooled, isBusy   bool
 	helps, seeksHelp bool
 	stickyShare      core.Permille
-	// usesCaches means that the region's clients rely on its caches. conversing is explained in conversing.go.
+	// usesCaches means that the region's clients rely on its prefix caches. conversing lists the client networks that stay with
+	// their conversations; see conversing.go.
 	usesCaches bool
 	conversing []core.NetworkTag
 }
@@ -161,7 +165,7 @@ type row struct {
 	// exploreTo is one more than the index of the region to which a few clients are sent to measure its RTT, or 0
 	// for none.
 	exploreTo uint16
-	moved     *move // for the apex, why clients are not where an idle fleet sends them; may be nil
+	moved     *move // for the apex: why clients go elsewhere than they would in an idle fleet; may be nil
 }
 
 // addressable reports whether the region has an IP address to return.
