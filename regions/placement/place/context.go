@@ -2,13 +2,13 @@ package place
 
 import "github.com/rhumb-lb/rhumb/internal/core"
 
-// HasLargerContext reports whether a pod in rotation, in any region, may hold the request, if that is too long for at.
+// HasLargerContext reports whether a request that is too long for the destination at may fit a pod in rotation, in any region.
 func (s *Search) HasLargerContext(at Place) bool {
 	return s.noLarger(at) != nil || s.noLargerRegions(at) != nil
 }
 
-// NeedLargerContext rules out the destination at, for which the request is too long, and all that are no larger. It
-// reports false, and does nothing, if that would leave no pod.
+// NeedLargerContext rules out the destination at, whose context is too small for the request, and all whose context is no larger.
+// It reports false, and does nothing, if that would leave no pod.
 func (s *Search) NeedLargerContext(at Place) bool {
 	if pods := s.noLarger(at); pods != nil {
 		s.banPods(pods...)
@@ -32,7 +32,8 @@ func (s *Search) noLargerRegions(at Place) []core.RegionID {
 	}
 }
 
-// noLarger counts a larger pod even if it has failed the request, because a smaller pod's error would hide that failure.
+// noLarger returns the local pods whose context is no larger than at's, or nil if none has a larger one. A larger pod counts even
+// if it has failed the request, because the client would otherwise get a smaller pod's error in place of that failure.
 func (s *Search) noLarger(at Place) []core.PodID {
 	if at.Pod == nil {
 		return nil

@@ -7,8 +7,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 )
 
-// QueuedCopy returns the entry to offer to the queue for a copy. Its original has been admitted, so the copy may wait
-// even if it comes from another region, and for longer than its client allowed.
+// QueuedCopy returns the queue entry for a copy: a second attempt that runs beside one that may have stalled. The original has
+// been admitted, so the copy may wait even if the request is spilled in, and for longer than its client allowed.
 func (s *Search) QueuedCopy(limit time.Duration) admit.Entry {
 	query := s.local()
 	query.LastResort = nil
@@ -17,8 +17,8 @@ func (s *Search) QueuedCopy(limit time.Duration) admit.Entry {
 	return entry
 }
 
-// TryCopy implements [admit.Try] for a copy. It accepts the same destinations as [Search.ClaimSpare], but releases no lease,
-// which would call back into the queue.
+// TryCopy implements [admit.Try] for a copy. It accepts the same destinations as [Search.ClaimSpare], but never claims a pod only
+// to release it, because a release would call back into the queue.
 func (s *Search) TryCopy(now time.Time, queue admit.QueueState) admit.TryResult {
 	if !s.ClaimSpare(now, true).None() {
 		return admit.Done

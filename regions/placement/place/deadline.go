@@ -26,11 +26,12 @@ func (s *Search) Queued(now time.Time, limit time.Duration) admit.Entry {
 	return req
 }
 
-// patience is a Search as a [admit.Patience].
+// patience adapts a Search to [admit.Patience].
 type patience Search
 
-// Extend makes the limit count from when the request's pods last worked, within BusyWait. A request that is leaving those
-// pods gains nothing from their work.
+// Extend moves the deadline so that the wait limit counts from when the request's pods last made progress. A request behind busy
+// pods thus keeps waiting, for up to BusyWait in all. One that is leaving those pods gets no extension, because their progress
+// does not help it.
 func (p *patience) Extend(now time.Time) (due time.Time, recedes bool) {
 	s := (*Search)(p)
 	if s.leaves {
@@ -44,7 +45,7 @@ func (p *patience) Extend(now time.Time) (due time.Time, recedes bool) {
 	return s.deadline, !busy.Before(now)
 }
 
-// postpone moves the deadline, within BusyWait.
+// postpone moves the deadline later, but keeps the whole wait within BusyWait.
 func (s *Search) postpone(by time.Duration) {
 	if more := min(by, s.BusyWait-s.limit-s.extended); more > 0 {
 		s.deadline = s.deadline.Add(more)

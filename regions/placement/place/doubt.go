@@ -9,8 +9,8 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
 )
 
-// Ban rules out a destination that the request leaves as stalled. Unlike one that has only failed it, that is never
-// tried again.
+// Ban rules out a destination at which the request has stalled. The request never returns there, whereas it may return to a pod
+// that has only failed it.
 func (s *Search) Ban(at Place) {
 	s.leavesPeer = at.Pod == nil
 	if s.leavesPeer {
@@ -22,7 +22,7 @@ func (s *Search) Ban(at Place) {
 
 func (s *Search) banPods(pods ...core.PodID) { s.banned = slices.Concat(pods, s.banned) }
 
-// local returns the request to offer to the local pods.
+// local returns the query for the local pods. It excludes the banned pods, or all pods if the request must go to another region.
 func (s *Search) local() core.Query {
 	req := *s.Query
 	if s.banned != nil {
@@ -34,14 +34,15 @@ func (s *Search) local() core.Query {
 	return req
 }
 
-// Fork returns the search for req, which is a copy of the request.
+// Fork returns a separate search for req, which is a copy of this search's query. The same pods are banned.
 func (s *Search) Fork(req *core.Query) Search {
 	return Search{Places: s.Places, Query: req, banned: s.banned}
 }
 
-// ClaimSpare claims a free slot at a destination that is under no suspicion, without waiting. It keeps within the spillover
-// budgets, unless the request leaves another region, whose budget it still holds. queued means that requests wait here.
-// They have first call on the local pods, but may be unable to use a slot in another region.
+// ClaimSpare claims a free slot on a pod that shows no sign of a stall, or in another region, without waiting. It keeps within
+// the spillover budgets, unless the request is leaving another region, where its first attempt still uses up budget. queued means
+// that other requests are waiting here. The local pods are then left to them, but a slot in another region may still be claimed,
+// because they may be unable to use it.
 func (s *Search) ClaimSpare(now time.Time, queued bool) Place {
 	s.Begin(now)
 	first := func() bool { return !queued && s.claimWorkingPod(now) }
@@ -75,9 +76,9 @@ func (s *Search) claimWorkingPod(now time.Time) bool {
 	return false
 }
 
-// claimSilentPod claims a pod that is kept from new requests only by its silence, if the request is about to be refused
-// and no pod works. That pod may just be busy, and would then serve a direct client. A request that has set its own wait
-// prefers the refusal.
+// claimSilentPod claims a pod that gets no new requests only because it is silent, if the request is about to time out in the
+// queue and no pod is responding. That pod may just be busy, and would then serve a client that called it directly. A request
+// that has set its own wait limit is refused instead.
 func (s *Search) claimSilentPod(now time.Time) bool {
 	lastMoment := s.Query.MaxWait == 0 && !s.deadline.IsZero() && s.deadline.Sub(now) <= lastChance
 	if !lastMoment || s.podsWork(now) {

@@ -2,12 +2,12 @@ package place
 
 import "time"
 
-// Streams move only shortly before a deadline, so that those that finish in time are never touched. They move a few
-// at a time, because each needs a prefill where it goes.
+// When a pod or a region is about to stop, its streams move only shortly before the deadline, so that those that finish in time
+// are never touched. They move a few at a time, because each needs a prefill at its new destination.
 const (
 	// MovesBegin is how long before a deadline streams begin to move.
 	MovesBegin = 5 * time.Second
-	// movesEnd is how long before it all should have moved.
+	// movesEnd is how long before the deadline all streams should have moved.
 	movesEnd = time.Second
 )
 

@@ -9,17 +9,17 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
-// failover is the state with which a request leaves pods that fail it.
+// failover is the part of a search that takes a request away from failing pods.
 type failover struct {
 	leaves    bool // the request stalled, and should not try another local pod
 	crossings int  // other regions that it was sent to after an error or a refusal
 	served    bool // its success is recorded
 
-	// awaitsPeerUntil is when a request that a failing model has failed stops waiting for room in another region.
+	// awaitsPeerUntil is when the request stops waiting for a slot in another region; see [Search.awaitPeer].
 	awaitsPeerUntil time.Time
 
-	// failedOn is the pod that last failed the request, until the result is recorded, and result is what that
-	// failure shows if no other region serves the request.
+	// failedOn is the pod that last failed the request, until that failure is reported to the pool. result is what will be
+	// reported, unless another destination serves the request first.
 	failedOn *pool.Lease
 	result   pool.Evidence
 }
@@ -29,12 +29,12 @@ func (s *Search) mayLeave() bool {
 	return s.mayUsePeers() && !s.Query.NoSlot
 }
 
-// podsWork reports whether a local pod evidently serves the request's model.
+// podsWork reports whether a local pod has recently responded to a request for the model.
 func (s *Search) podsWork(now time.Time) bool {
 	return s.Places.Pool.RespondedRecently(now, s.Query.Model)
 }
 
-// podsFail reports whether none does, and the pool sends the model's requests elsewhere.
+// podsFail reports whether no local pod has responded recently, and the pool wants the model's requests sent elsewhere.
 func (s *Search) podsFail(now time.Time) bool {
 	return !s.podsWork(now) && s.Places.Pool.ShouldDivert(now, s.Query.Model)
 }
@@ -45,9 +45,9 @@ const lastChance = time.Second
 // peerPatience is how long a request waits for another region after an error from a failing model.
 const peerPatience = 5 * time.Second
 
-// divert tries to lease a peer region instead of a local pod that is likely to fail the request, or to be stopped. If the peers are
-// full, the request waits for them only while no local pod works at all, or after one has failed it. decided is false if
-// the search should go on with the local pods.
+// divert tries to send the request to a peer region, if a local pod is likely to fail it or is about to be stopped. If the peers
+// are full, the request waits for them only while no local pod works at all, or after one has failed it. decided is false if the
+// search should go on with the local pods.
 func (s *Search) divert(now time.Time) (verdict admit.TryResult, decided bool) {
 	emptying := s.Places.Emptying != nil && s.Places.Emptying.Load()
 	if !s.mayLeave() || !s.leaves && !emptying && !s.Places.Pool.ShouldDivert(now, s.Query.Model) {
@@ -55,8 +55,8 @@ func (s *Search) divert(now time.Time) (verdict admit.TryResult, decided bool) {
 	}
 	working := s.podsWork(now) && !now.Before(s.awaitsPeerUntil)
 	waits := !emptying && s.deadline.Sub(now) > lastChance && !working
-	// While local pods work, a region that sends its requests here is no better a place. Two regions that recover
-	// together would otherwise exchange their requests.
+	// While local pods work, skip the regions that are spilling over to this one. Two regions that recover together would
+	// otherwise exchange their requests.
 	back := !working || emptying || s.leaves
 	if (waits || s.spills < spillTries) && s.spillTo(now, true, back, soonest.LocalTrouble) {
 		return admit.Done, true
@@ -67,8 +67,8 @@ func (s *Search) divert(now time.Time) (verdict admit.TryResult, decided bool) {
 	return admit.Pass, waits && s.CanSpill(now)
 }
 
-// sendsBack reports whether a request from another region should return there: it has stalled here, or no local pod
-// works while another region does. Without a director, its region can take 30 s to learn that.
+// sendsBack reports whether a spilled-in request should return to the region that sent it: it has stalled here, or no local pod
+// works while another region does. Without a director, the sender can take 30 s to learn that by itself.
 func (s *Search) sendsBack(now time.Time) bool {
 	req := s.Query
 	if s.leaves || req.NoSlot || pool.Pinned(*req) {
@@ -108,8 +108,8 @@ func (s *Search) AfterError(now time.Time, failed Place, first bool) (to Place, 
 	return s.found, true
 }
 
-// awaitPeer makes the request wait for a full region if the model is failing here, since its error is then probably
-// not its own. It reports whether it did.
+// awaitPeer makes the request wait for a slot in a full region if the model is failing here, since the request is then probably
+// not the cause of its error. It reports whether the request waits.
 func (s *Search) awaitPeer(now time.Time) bool {
 	if s.Expired(now) || !s.CanSpill(now) || !s.Places.Pool.ShouldDivert(now, s.Query.Model) {
 		return false
@@ -136,7 +136,7 @@ func (s *Search) AfterRefusal(now time.Time, refused Place) Place {
 // CanMove reports whether an unpinned request on a stalled pod has somewhere else to go. hasOtherPod means that another
 // local pod could serve it, and begun that the client has received output. It is safe for concurrent use.
 func (p *Places) CanMove(now time.Time, req core.Query, hasOtherPod, begun bool) bool {
-	// A request from another region can be handed back to it, unless the response has begun.
+	// A spilled-in request can be handed back to the region that sent it, unless the response has begun.
 	mayLeave := !isSpilledIn(&req.Request) || !begun
 	if hasOtherPod {
 		return true
@@ -154,7 +154,8 @@ func (s *Search) Stalled(now time.Time, begun bool) {
 	s.failedOn = nil // the pool knows of the stall already
 }
 
-// Leave makes the request prefer another region, or return to the one that it came from unless its response has begun.
+// Leave makes the request prefer another region. A spilled-in request returns to the region that sent it instead, unless its
+// response has begun.
 func (s *Search) Leave(begun bool) { s.leaves = !isSpilledIn(&s.Query.Request) || !begun }
 
 // Failed records that the request failed at a destination that had received it. output means that the response
@@ -169,7 +170,7 @@ func (s *Search) Failed(at Place, end core.End, output bool) {
 	}
 }
 
-// Unfinished follows [Search.Failed] for a stream that the engine may have ended because of its prompt.
+// Unfinished records that the engine may have ended the stream because of its prompt. Call it after [Search.Failed].
 func (s *Search) Unfinished() { s.result = pool.Unfinished }
 
 // Served records that a destination has begun a valid response. An earlier error was then not the request's fault.

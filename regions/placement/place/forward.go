@@ -8,8 +8,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
-// A request that no local pod can serve is forwarded: unlike overflow, it joins the other region's queue. That region
-// never sends it on, but hands it back if a third could serve it sooner.
+// A request that no local pod can serve is forwarded: unlike overflow, it may wait in the other region's queue. That region never
+// sends it to a third one. If a third could serve it sooner, it hands the request back, and the first region chooses again.
 
 // MinStay is the least that a forwarded request waits for busy pods before it is handed back. Directors need that long
 // to see the load that was sent with it.
@@ -23,18 +23,20 @@ func HasState(req *core.Request) bool {
 // IsDuplex reports whether a request is a gRPC stream, which may be impossible to send again.
 func IsDuplex(req *core.Request) bool { return req.Streams && req.Frontend == core.GRPC }
 
-// GrantTurn lets a request from another region wait in the queue. The request has already waited so long elsewhere.
+// GrantTurn marks a spilled-in request as forwarded, so that it may wait in this region's queue. waited is how long it has
+// already waited elsewhere.
 func (s *Search) GrantTurn(now time.Time, waited time.Duration) {
-	s.staysUntil = now.Add(max(MinStay, waited/4)) // which bounds how often its body is sent
+	s.staysUntil = now.Add(max(MinStay, waited/4)) // longer stays bound how often its body is sent
 }
 
-// forwarding is the state of a forwarded request, in its own region or in the other.
+// forwarding is the state of a forwarded request, in the region that sends it or in the one that receives it.
 type forwarding struct {
-	forwarded  time.Time // when it left for its latest attempt
-	staysUntil time.Time // see [Search.GrantTurn]; zero for overflow
+	forwarded  time.Time // in the sender: when the request left for its latest attempt
+	staysUntil time.Time // in the receiver: until when it waits for busy pods before it may be handed back; zero for overflow
 }
 
-// spillOrForward tries to lease another region for a request that the pool has refused.
+// spillOrForward tries to lease another region for a request that the pool has refused. The request goes as overflow if the local
+// pods are full or have failed it, and is forwarded if there are none.
 func (s *Search) spillOrForward(now time.Time, refusal pool.Refusal) bool {
 	hasPods := refusal == pool.Full || refusal == pool.AllTried
 	if hasPods {
@@ -60,8 +62,8 @@ func reasonOf(refusal pool.Refusal) soonest.Reason {
 	}
 }
 
-// askLastCopy leases a region that is no spillover target, such as a drained one, if no other can serve the request.
-// That region refuses it unless a slot is free.
+// askLastCopy leases a region that has the model but is not a spillover target, such as a drained one, if no other can serve the
+// request. That region refuses the request unless a slot is free.
 func (s *Search) askLastCopy(now time.Time, req core.Query) (SpillLease, bool) {
 	if s.hasLocalPods() || s.CanSpill(now) {
 		return nil, false
@@ -73,8 +75,8 @@ func (s *Search) askLastCopy(now time.Time, req core.Query) (SpillLease, bool) {
 	return lease.SpillLease, true
 }
 
-// returned extends the deadline by the time that the request has spent in another region's queue, which would have ended
-// the wait if its pods had not been working.
+// returned extends the deadline of a forwarded request that was handed back, by the time that it spent in the other region's
+// queue. That time counts as waiting for working pods, because that queue would otherwise have ended the wait.
 func (s *Search) returned(now time.Time) {
 	if stay := now.Sub(s.forwarded); !s.forwarded.IsZero() && !s.deadline.IsZero() && stay >= MinStay {
 		s.postpone(stay)
@@ -89,7 +91,8 @@ func (s *Search) expectsRegion(now time.Time) bool {
 
 func (s *Search) mayQueueHere() bool { return !s.staysUntil.IsZero() }
 
-// handsBack reports whether a request from another region, which the pool has refused, returns there instead of waiting.
+// handsBack reports whether a spilled-in request that got no pod returns to the region that sent it, instead of waiting here.
+// Overflow always returns.
 func (s *Search) handsBack(now time.Time, refusal pool.Refusal) bool {
 	req := s.Query
 	switch {

@@ -1,7 +1,11 @@
-// Package place chooses the destination of each attempt: a local pod or a peer region. It does
-// no I/O and has no clock, so the proxy and the simulator share it.
+// Package place chooses the destination of each attempt: a local pod or a peer region. It does no I/O and has no clock, so the
+// proxy and the simulator share it.
 //
-// stages.go has the order of the rules, which ARCHITECTURE.md lists. They are in these files:
+// A request that another region has sent here is spilled in. It is overflow if it may only take a free slot, and forwarded if it
+// may wait in this region's queue. A request's targets are the regions to which it may spill over, and its last resort is a
+// destination outside the fleet, such as a hosted provider. A pod is silent if it has requests and sends no output.
+//
+// stages.go has the order of the rules, which README.md lists. They are in these files:
 //
 //   - room.go: a long prompt that needs room in a cache.
 //   - sooner.go: a request that another region would finish sooner.
@@ -10,7 +14,7 @@
 //   - forward.go: a request that no local pod can serve, and one that another region has forwarded.
 //   - resort.go: a request that goes to a hosted provider.
 //
-// sources.go lists what the rules ask of the local pods and the other regions.
+// sources.go lists what the rules need to know about the local pods and the other regions.
 package place
 
 import (

@@ -9,8 +9,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
-// resort ends the search if the request's [core.LastResort] has room. Before it claims that, it returns each spillover
-// target once, whatever its budget: a budget is a share of the slots that were free a moment ago.
+// resort ends the search if the request's [core.LastResort] has room. Before it sends the request there, it tries each spillover
+// target once, even one whose budget is spent: a budget is only a share of the slots that were free a moment ago.
 func (s *Search) resort(now time.Time) (done bool) {
 	last := s.Query.LastResort
 	if last == nil {
@@ -20,7 +20,7 @@ func (s *Search) resort(now time.Time) (done bool) {
 		if now.Sub(s.lastSpill) >= spillRetryInterval {
 			s.asked = nil // those regions may have room by the time that the wait is over
 		}
-		return s.inOvertime(now) && s.claimResort(now) // a silent provider is not ready, but may have room
+		return s.inOvertime(now) && s.claimResort(now) // a provider that has stopped responding is not ready, but may have room
 	}
 	if s.Places.Spill != nil && s.askNextRegion(now) {
 		return true

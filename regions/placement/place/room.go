@@ -11,11 +11,15 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 )
 
-// Before a long prompt looks for a slot, it needs room in a cache. It waits for that in another section of the
-// queue, so that it neither delays short requests nor makes them spill over.
+// A request with a long prompt needs room in a prefix cache before it looks for a slot. It waits for that room in a separate
+// section of the queue, so that it neither delays short requests nor makes them spill over.
 
-// Announce reports whether the request needs room in a cache; call it after [Search.Begin]. If so, queue it for [core.ForCache] with
-// [Search.TryRoom]. Go on with [Search.Try] unless that has found a destination or a last resort, and call [Search.Conclude] in any case.
+// Announce tells the pool of the request's need for room in a cache, and reports whether it has such a need. Call it after
+// [Search.Begin]. If it reports true:
+//
+//   - Queue the request for [core.ForCache] with [Search.TryRoom].
+//   - Go on with [Search.Try], unless TryRoom has found a destination or claimed the last resort.
+//   - Call [Search.Conclude] in any case.
 func (s *Search) Announce(now time.Time) bool {
 	return conversations.Counts(&s.Query.Request) && s.announce(now)
 }
@@ -60,8 +64,8 @@ func (s *Search) TryRoom(now time.Time, queue admit.QueueState) admit.TryResult 
 	}
 }
 
-// mayFollow reports whether the request's conversation has moved, and the request may still wait for a slot in that region.
-// Half of its wait is left for the local pods.
+// mayFollow reports whether the request's conversation has moved to another region, and the request may still wait for a slot
+// there. At least half of its wait limit is kept for the local pods.
 func (s *Search) mayFollow(now time.Time, advice *conversations.Advice) bool {
 	return advice.Moved != "" && now.Sub(s.announced) <= min(conversations.SlotPatience, s.limit/2)
 }
@@ -75,7 +79,7 @@ func (s *Search) mustLeave(now time.Time) bool {
 	return areOut && s.Places.hasTarget(now, s.Query)
 }
 
-// Conclude ends what [Search.Announce] has begun.
+// Conclude withdraws the need that [Search.Announce] has reported, and tells the pool which region the request went to, if any.
 func (s *Search) Conclude(now time.Time) {
 	var movedTo core.RegionID
 	if s.found.Region != nil {
@@ -94,8 +98,8 @@ func (s *Search) advice(now time.Time) conversations.Advice {
 	return s.Places.Pool.AdviseTurn(now, req, targets)
 }
 
-// avoided returns the regions that the request does not overflow to: those that it excludes, those that overflow to this
-// one, and those that the caches rule out.
+// avoided returns the regions to which the request must not overflow: those that it excludes, those that are spilling over to
+// this one, and those that the pool advises against because of their caches.
 func (s *Search) avoided(now time.Time) []core.RegionID {
 	var ruledOut []core.RegionID
 	if s.Query.Announced != 0 {

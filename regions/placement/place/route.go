@@ -24,7 +24,8 @@ func ChooseRegion(route []core.RegionID, down func(core.RegionID) bool, req *cor
 		if !down(id) {
 			return id, false
 		}
-		// If a region has refused the request, the client's own network works, and the others are really lost.
+		// If a region has refused the request, the client's own network works. The other regions are then really down, so do not
+		// wait for them.
 		wait = len(req.ExcludedRegions) == 0
 	}
 	return "", wait

@@ -22,7 +22,7 @@ type Places struct {
 	Spill Spiller
 	// SpilledIn tracks the requests that other regions have spilled over to this one.
 	SpilledIn *SpilledIn
-	// Emptying, while true, makes requests prefer other regions. It may be nil.
+	// Emptying is true while the region is being emptied, and makes requests prefer other regions. It may be nil.
 	Emptying *atomic.Bool
 }
 
@@ -63,19 +63,20 @@ type Search struct {
 	lastSpill time.Time  // time of the latest one
 	again     core.PodID // pod that failed on a reused connection and may be healthy
 	known     bool       // some region has the model
-	// banned holds the pods that the request has left as stalled, or is too long for. Forks share it, so it is never modified.
+	// banned holds the pods on which the request has stalled, or which it must avoid for good, as when it is too long for them.
+	// Forks share the slice, so it is never modified in place.
 	banned []core.PodID
 
-	text soonest.Text // set when the request is counted
+	text soonest.Text // the shared text in its prompt, such as a document; set by the first comparison of regions
 
 	announced       time.Time // when the request first looked for room in a cache
-	heldSince       time.Time // when the request first passed up a free slot for its cache
+	heldSince       time.Time // when the request first passed up a free slot to wait for the pod that has its prompt cached
 	comparedRegions bool      // leaveOnArrival has run
 	counted         bool      // countOnce has run
-	leavesPeer      bool      // the destination that was shunned last is another region
+	leavesPeer      bool      // the destination that was banned last is another region
 
 	deadline time.Time     // for all waiting; see Queued
-	limit    time.Duration // from which deadline was set
+	limit    time.Duration // the wait limit from which deadline was set
 	extended time.Duration // how far Extend has moved it
 	failover
 	forwarding
@@ -108,14 +109,16 @@ func (s *Search) takesAnyPod() bool {
 // waited.
 func (s *Search) Futile() bool { return s.check() != pool.Claimed || s.isElsewhere() }
 
-// SkipsQueue reports whether the request is tried at once, although others wait. If it finds no destination, it queues too.
+// SkipsQueue reports whether the request looks for a destination at once, although others are queued. If it finds none, it queues
+// too.
 func (s *Search) SkipsQueue() bool {
 	state := s.Query.State
 	isLaterStep := state.Kind == core.StateSequence && !state.Creates // queued starts may be waiting for this sequence to end
 	return isLaterStep || s.Futile()
 }
 
-// Inlined, its copies of the request would add a kilobyte to the deepest stack of a request.
+// check returns the reason why no local pod could ever serve the request, or [pool.Claimed] if one could. If it were inlined, its
+// copies of the query would add a kilobyte to the deepest stack of a request.
 //
 //go:noinline
 func (s *Search) check() pool.Refusal {
@@ -281,8 +284,8 @@ func (s *Search) Renew() {
 	s.Query.Tried, s.Query.Fingerprint = nil, core.Fingerprint{}
 }
 
-// Probed records that a short request has succeeded which precedes a continuation. That one gets the full wait and all
-// its spillover attempts, but still avoids the same destinations.
+// Probed records the success of the short request that is sent ahead of a stream's continuation. The continuation then gets the
+// full wait limit and all its spillover attempts, but still avoids the same destinations.
 func (s *Search) Probed() {
 	s.spills, s.again, s.deadline = 0, "", time.Time{}
 	s.failover = failover{leaves: s.leaves}

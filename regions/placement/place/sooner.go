@@ -13,7 +13,7 @@ import (
 
 // This file gathers the facts from which package soonest chooses a region for a request that the local pods could serve.
 
-// usualTargets is how many targets a row has for most requests.
+// usualTargets is enough capacity for the spillover targets of most requests.
 const usualTargets = 4
 
 // mayChooseRegion reports whether the request may leave although the local pods could serve it. Only a request that can
@@ -23,7 +23,8 @@ func (s *Search) mayChooseRegion() bool {
 	return s.mayLeave() && req.Replayable && req.State.Kind != core.StateResponse
 }
 
-// leaveOnArrival compares the regions once, before the request has tried a local pod. It reports whether it has leased another.
+// leaveOnArrival sends the request to another region if that would finish it sooner, and reports whether it has leased one. It
+// compares the regions only once, before the request has tried a local pod.
 func (s *Search) leaveOnArrival(now time.Time) bool {
 	if s.comparedRegions {
 		return false
@@ -36,7 +37,8 @@ func (s *Search) leaveOnArrival(now time.Time) bool {
 	return true
 }
 
-// leaveQueueIfSooner compares the regions for a request that waits for the full local pods. It reports whether it has leased another.
+// leaveQueueIfSooner sends a request that finds the local pods full to another region, if that would finish it sooner. It reports
+// whether it has leased one.
 func (s *Search) leaveQueueIfSooner(now time.Time, queue admit.QueueState) bool {
 	if !s.maySpillNow(now) {
 		return false
@@ -45,8 +47,9 @@ func (s *Search) leaveQueueIfSooner(now time.Time, queue admit.QueueState) bool 
 	if isNew := queue.Ahead > 0; isNew {
 		return s.leaveIfSooner(now, time.Duration(queue.Ahead+1)*interval, true)
 	}
-	// A request at the front leaves only for a free slot: in another queue it would wait a second time. It shortens the wait of
-	// all others, so the whole queue counts. The wait so far corrects an estimate that is missing or too low.
+	// A request at the front leaves only for a free slot: in another queue it would wait a second time. Its leaving shortens the
+	// wait of all those behind it, so it counts as saving the whole queue's wait. The time that it has already waited corrects an
+	// estimate that is missing or too low.
 	return s.leaveIfSooner(now, max(time.Duration(max(1, queue.Waiting))*interval, now.Sub(s.begun)), false)
 }
 
@@ -79,7 +82,7 @@ func (s *Search) compare(now time.Time, wait time.Duration, mayQueue bool) soone
 	home := soonest.Region{ID: s.Places.Region}
 	s.describeCaches(now, &req, &home, targets)
 	s.describeRoom(now, &req, &home, targets)
-	if areCurrent { // trying a region that is lost would cost more than a wait
+	if areCurrent { // an old list may name a region that is down, and trying that would cost more than waiting here
 		home.Wait = wait
 		s.describeLoad(now, &home, targets)
 	}
@@ -91,7 +94,8 @@ func (s *Search) compare(now time.Time, wait time.Duration, mayQueue bool) soone
 	return soonest.Choose(&req, &home, targets)
 }
 
-// countOnce records a request of the region's own clients. Requests of low priority move no clients, so they do not count.
+// countOnce adds a request of the region's own clients to the traffic statistics for directors. Requests of low priority do not
+// count, because directors move no clients for them.
 func (s *Search) countOnce(now time.Time, reliesOnCache bool) {
 	req, peers := s.Query, s.Places.Spill
 	if s.counted || peers == nil || isSpilledIn(&req.Request) || req.NoSlot || req.Class < core.ClassNormal {
@@ -133,7 +137,7 @@ func (s *Search) describeLoad(now time.Time, home *soonest.Region, targets []soo
 	}
 }
 
-// describeRoom adds what the ledger of conversations knows about a long prompt.
+// describeRoom adds the cache room that a long prompt needs, the room in each region, and where its conversation has moved.
 func (s *Search) describeRoom(now time.Time, req *soonest.Request, home *soonest.Region, targets []soonest.Region) {
 	if s.Query.Announced == 0 {
 		return
@@ -160,8 +164,9 @@ func (s *Search) describeRoom(now time.Time, req *soonest.Request, home *soonest
 	}
 }
 
-// describeOrigins rules out the regions that have just overflowed to this one, unless their reported load decides. Requests that two
-// regions exchange say nothing about their demand, so those cancel out.
+// describeOrigins rules out the regions that have just spilled over to this one, unless they are helpers, or have the request's
+// conversation or cache room for it. It also subtracts each target's spilled-in requests from those sent to it, because requests
+// that two regions merely exchange say nothing about which has more demand.
 func (s *Search) describeOrigins(now time.Time, targets []soonest.Region) {
 	senders := s.Places.SpilledIn.From(now, s.Query.Model)
 	for i := range targets {

@@ -64,31 +64,32 @@ type Spiller interface {
 	HasWorkingTarget(now time.Time, req core.Query) bool
 	// HasRoom reports whether it has one with a free slot.
 	HasRoom(now time.Time, req core.Query) bool
-	// Expects reports whether Forward will have a region for it later.
+	// Expects reports whether Forward will have a region for the request later.
 	Expects(now time.Time, req core.Query) bool
 	// HealthOf returns what a region reports about its pods for a model.
 	HealthOf(region core.RegionID, model core.ModelName) evict.Health
 	// WithoutSparePod returns the regions that would have no pod for the request if they lost one.
 	WithoutSparePod(req *core.Query) []core.RegionID
 
-	// Targets appends the regions that a request may go to. areCurrent means that a director has just named them.
+	// Targets appends the regions that a request may go to. areCurrent means that a director has confirmed them in the last few
+	// seconds.
 	Targets(now time.Time, req *core.Query, into []soonest.Region) (targets []soonest.Region, areCurrent bool)
-	// SentBefore returns the longest part of the request's prompt that any of them was sent.
+	// SentBefore returns the longest prefix of the request's prompt that was sent to any of the targets before.
 	SentBefore(now time.Time, req *core.Query, targets []soonest.Region) prefix.Match
-	// MarkKeepers marks the targets that should keep a shared text; see [soonest.Keepers.Mark].
+	// MarkKeepers marks the targets that should cache a text that many requests share; see [soonest.Keepers.Mark].
 	MarkKeepers(model core.ModelName, text soonest.Text, home soonest.Region, targets []soonest.Region, isNew bool) (isKeptHere bool)
-	// Rooms returns how full their caches are.
+	// Rooms returns how full the targets' caches are.
 	Rooms(now time.Time, req *core.Query) []conversations.Target
 	// CountRequest records a request of the region's own clients.
 	CountRequest(now time.Time, req *core.Query, sample soonest.Sample)
 }
 
-// Directory knows how the regions' copies of a model differ.
+// Directory knows how a model's deployments differ between the regions.
 type Directory interface {
 	// IsElsewhere reports whether only other regions have the API, the version, the context or the state that a request needs.
 	IsElsewhere(req *core.Query) bool
-	// NoLarger returns the regions that cannot hold a request which was too long for the region at. It returns nil unless
-	// some other could serve the request. This region is named by "".
+	// NoLarger returns the regions whose context is too small for a request that was too long for the region at. It returns nil
+	// unless some other region could serve the request. This region is named by "".
 	NoLarger(now time.Time, req *core.Query, at core.RegionID) []core.RegionID
 	// HasOtherHolder reports whether a request for a stored response could still be served without the given region.
 	HasOtherHolder(now time.Time, req core.Query, than core.RegionID) bool

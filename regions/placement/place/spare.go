@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// AvoidLastPods keeps the request from every region's last pod. It reports whether that leaves it a destination, and
-// changes nothing if not.
+// AvoidLastPods keeps a request that may crash its pod away from every region's last pod. It reports whether that leaves the
+// request a destination, and changes nothing if not.
 func (s *Search) AvoidLastPods(now time.Time) bool {
 	req := *s.Query
 	if peers := s.Places.Spill; peers != nil {

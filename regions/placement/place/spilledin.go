@@ -31,8 +31,8 @@ type originCount struct {
 	last time.Time // latest arrival
 }
 
-// Count adjusts the number of requests from req's region. by is negative when they finish. A request of low priority
-// does not show that its region is full for others.
+// Count adds by to the number of requests from req's region. by is negative when they finish. A request of low priority does not
+// put its region in [SpilledIn.From], because that region may still have room for other requests.
 func (g *SpilledIn) Count(now time.Time, req *core.Request, by int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

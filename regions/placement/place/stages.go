@@ -9,7 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
-// This file has the stages of placement, in order. "Where a request goes" in ARCHITECTURE.md lists their rules.
+// This file has the stages of placement, in order. README.md lists their rules.
 
 // Try implements [admit.Try]. It returns Done once a destination is found or the request is
 // rejected.
@@ -39,7 +39,8 @@ func (s *Search) Try(now time.Time, queue admit.QueueState) admit.TryResult {
 	return s.waitOrRefuse(now, refusal, queue)
 }
 
-// leaveOrQueue decides on a new request that finds others queued for the local slots.
+// leaveOrQueue handles a new request that finds others queued for the local slots. It goes to another region if that would finish
+// it sooner, and otherwise joins the queue.
 func (s *Search) leaveOrQueue(now time.Time, queue admit.QueueState) admit.TryResult {
 	if s.leaveQueueIfSooner(now, queue) {
 		return admit.Done
@@ -81,8 +82,8 @@ func (s *Search) claimLocalPod(now time.Time, queue admit.QueueState) pool.Refus
 	return refusal
 }
 
-// isFinalRefusal reports whether the pool's refusal ends the search, because the pods that hold the request's state
-// are out, or because the request returns to the region that sent it.
+// isFinalRefusal reports whether the pool's refusal ends the search, because the pods that hold the request's state are out of
+// rotation, or because the request returns to the region that sent it.
 func (s *Search) isFinalRefusal(now time.Time, refusal pool.Refusal) bool {
 	if refusal == pool.PinnedOut || refusal == pool.UnknownModel && pool.Pinned(*s.Query) {
 		return true
@@ -106,8 +107,9 @@ func (s *Search) leaveAfterRefusal(now time.Time, refusal pool.Refusal, queue ad
 	return s.spillOrForward(now, refusal)
 }
 
-// waitOrRefuse decides on a request that has found neither a free local slot nor a destination elsewhere.
-// The request may still claim a slot that it is owed or, just before its deadline, a silent pod.
+// waitOrRefuse decides whether a request waits or is refused, after it has found neither a free local slot nor a destination
+// elsewhere. It may still take over a slot from another gateway ([core.Query.MayExceedLimit]) or, just before its deadline, go to
+// a silent pod.
 func (s *Search) waitOrRefuse(now time.Time, refusal pool.Refusal, queue admit.QueueState) admit.TryResult {
 	if refusal == pool.Full && queue.Owed && s.claim(now, claimTerms{isOwed: true}) == pool.Claimed {
 		return admit.Done
@@ -140,7 +142,7 @@ func (s *Search) RefuseUnlessServedElsewhere(now time.Time) bool {
 	return true
 }
 
-// isServedNowhere reports whether no region within reach has the request's model, or a port for its API.
+// isServedNowhere reports whether no region that the request may use has its model, or a port for its API.
 func (s *Search) isServedNowhere(now time.Time, refusal pool.Refusal) bool {
 	if refusal == pool.UnknownModel {
 		return !s.isKnownElsewhere()
