@@ -18,8 +18,8 @@ const (
 	rampTime = 4 * fullPause
 )
 
-// backoff spares a region that has refused requests. Its budget cannot: that is seconds old, and includes the slots
-// that the region keeps from low requests.
+// backoff limits the requests that are sent to a region after it has refused one. The spillover budget cannot do that: it is
+// seconds old, and includes the slots that the region does not give to requests of low priority.
 type backoff struct {
 	refused time.Time
 	pause   time.Duration
@@ -38,8 +38,9 @@ func (b backoff) after(now, sent time.Time, held core.MilliSlots) backoff {
 	return backoff{refused: now, pause: b.pause, held: held}
 }
 
-// allows reports whether the region may be sent another request. During the pause, one may only replace another that has
-// ended. Then one more is tried, and twice as many every fullPause. A request without a local pod waits only for fullPause.
+// allows reports whether the region may be sent another request. None is sent for fullPause after a refusal. For the rest of the
+// pause, a request may only replace one that has ended. Then one extra request is allowed, and twice as many every fullPause. A
+// request without a local pod (must) waits only for the first fullPause.
 func (b backoff) allows(now time.Time, inFlight core.MilliSlots, must bool) bool {
 	switch since := now.Sub(b.refused); {
 	case since < fullPause:
@@ -53,7 +54,8 @@ func (b backoff) allows(now time.Time, inFlight core.MilliSlots, must bool) bool
 	}
 }
 
-// mayAsk reports whether the target may be sent a request. A refusal of low requests says nothing about room for others.
+// mayAsk reports whether the target's refusals allow sending it a request. A refusal of low-priority requests does not hold back
+// others, for which it may still have room.
 func (s *usage) mayAsk(now time.Time, class core.Class, must bool) bool {
 	allowsClass := class >= core.ClassNormal || s.fullForLow.allows(now, s.lowInFlight, must)
 	return allowsClass && s.full.allows(now, s.inFlight, must)

@@ -36,7 +36,7 @@ func (l *Lease) recordPromptLocked(now time.Time, req *core.Request) {
 	s.opts.Prefixes.Add(now, holder(region), req)
 }
 
-// SentBefore returns the longest part of the request's prompt that any of the targets was sent.
+// SentBefore returns the longest prefix of the request's prompt that was sent to any of the targets before.
 func (s *Spiller) SentBefore(now time.Time, req *core.Query, targets []soonest.Region) (longest prefix.Match) {
 	for i := range targets {
 		longest = prefix.Longer(longest, s.opts.Prefixes.Find(now, holder(targets[i].ID), &req.Request))
@@ -44,7 +44,8 @@ func (s *Spiller) SentBefore(now time.Time, req *core.Query, targets []soonest.R
 	return longest
 }
 
-// MarkKeepers marks the targets that should keep a shared text; see [soonest.Keepers.Mark].
+// MarkKeepers marks the targets that should cache a text that many requests share, and reports whether this region should; see
+// [soonest.Keepers.Mark].
 func (s *Spiller) MarkKeepers(model core.ModelName, text soonest.Text, home soonest.Region, targets []soonest.Region, isNew bool) (isKeptHere bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

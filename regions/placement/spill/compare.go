@@ -10,7 +10,7 @@ import (
 
 // This file describes the spillover targets for package soonest, which chooses among them.
 
-// Targets appends the regions that a request may go to. areCurrent means that a director has just named them.
+// Targets appends the regions that a request may go to. areCurrent means that a director has confirmed them within lostPause.
 func (s *Spiller) Targets(now time.Time, req *core.Query, into []soonest.Region) (targets []soonest.Region, areCurrent bool) {
 	scope, same := s.scopeOf(req), s.sameAs(*req)
 	s.mu.Lock()
@@ -101,7 +101,8 @@ func (s *Spiller) Join(now time.Time, req core.Query, region core.RegionID) (*pl
 	return nil, false
 }
 
-// CountRequest records a request of the region's own clients. It is not portable unless it can reach its targets cheaply.
+// CountRequest adds a request of the region's own clients to its model's traffic statistics. It clears sample.CanForward unless
+// the request can reach its targets cheaply.
 func (s *Spiller) CountRequest(now time.Time, req *core.Query, sample soonest.Sample) {
 	scope := s.scopeOf(req)
 	s.mu.Lock()
@@ -112,11 +113,11 @@ func (s *Spiller) CountRequest(now time.Time, req *core.Query, sample soonest.Sa
 	}
 }
 
-// cheapPart is the share of a service time, as a divisor, that an upload may take and still be cheap. So is any of up to [slowUpload].
+// An upload is cheap if it takes at most 1/cheapPart of the target's service time, or at most [slowUpload].
 const cheapPart = 10
 
-// isLinkedLocked reports whether most pods of a request's targets with the same weights are behind working links on which its
-// upload is cheap. Otherwise directors must move the region's excess load by DNS.
+// isLinkedLocked reports whether the request can be uploaded cheaply, over working links, to most of the pods in its targets.
+// Targets with other weights do not count. If it cannot, directors must move the region's excess load by DNS.
 func (s *Spiller) isLinkedLocked(now time.Time, scope scope) bool {
 	var linked, all int
 	row, _ := s.rowLocked(now, nameOf(&scope.req.Request))
@@ -136,7 +137,7 @@ func (s *Spiller) isLinkedLocked(now time.Time, scope scope) bool {
 	return 2*linked > all
 }
 
-// DescribeTraffic adds what the counted requests show to the statuses of all the agent's models.
+// DescribeTraffic adds the statistics from [Spiller.CountRequest] to the statuses of all the agent's models.
 func (s *Spiller) DescribeTraffic(now time.Time, models []core.ModelStatus) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

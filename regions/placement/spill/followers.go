@@ -12,7 +12,7 @@ import (
 // rowSource returns the row of a model that has one of its own.
 type rowSource func(core.ModelName) (core.SpillRow, bool)
 
-// followers returns the names that regions serve without an entry in their statuses.
+// followers returns the adapters and idle models, which regions serve without an entry in their statuses.
 func (s *Spiller) followers() *roster.Index {
 	if s.opts.Followers == nil {
 		return nil
@@ -40,7 +40,8 @@ func (s *Spiller) budgetOf(region core.RegionID, m core.ModelName) target {
 	return target{region, m}
 }
 
-// deriveRow returns a follower's row: those targets in the rows of its leaders that serve it.
+// deriveRow returns the row of an adapter or an idle model. It takes the rows of the models that the name follows, and keeps the
+// targets that serve the name.
 func (s *Spiller) deriveRow(name core.ModelName, rowOf rowSource) (core.SpillRow, bool) {
 	holders := s.followers().Holders(name)
 	out := core.SpillRow{Source: s.opts.Region, Model: name, Leave: core.Whole}
@@ -67,7 +68,8 @@ func (s *Spiller) deriveRow(name core.ModelName, rowOf rowSource) (core.SpillRow
 	return out, len(leaders) > 0
 }
 
-// targetsAmong returns the targets of a leader's row in which the holders follow that leader.
+// targetsAmong returns the targets in a leader's row that serve a follower through that leader. holders lists the regions that
+// serve the follower.
 func (s *Spiller) targetsAmong(row *core.SpillRow, holders []roster.Holder) (out []core.SpillTarget) {
 	for i, t := range slices.Concat(row.Targets, row.Further) {
 		if !slices.ContainsFunc(holders, func(h roster.Holder) bool { return h.Region == t.Region && h.Leader == row.Model }) {

@@ -13,12 +13,14 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
 
-// cautiousRounds is how many requests per slot a region is sent of those that are better off waiting here. Here they can
-// take the next room at their hosted provider, or outlive that region although they cannot be sent twice.
+// Some requests are better off waiting here than in another region's queue. Here they can take the next opening at their hosted
+// provider, or survive the loss of that region although they cannot be sent twice. A region is sent such requests only up to
+// cautiousRounds per slot.
 const cautiousRounds = 2
 
-// Forward leases the region in which a request that no local pod can serve takes its turn, or returns false. It prefers a
-// free slot, then the shortest queue, then a region that is drained or stopping, and last one without pods.
+// Forward leases a region for a request that no local pod can serve, or returns false. The request may have to wait in that
+// region's queue. Forward prefers a free slot, then the shortest queue, then a region that is drained or stopping, and last one
+// without pods.
 func (s *Spiller) Forward(now time.Time, req core.Query) (*place.QueueLease, bool) {
 	scope := s.scopeOf(&req)
 	scope.forwards = true
@@ -36,7 +38,7 @@ func (s *Spiller) Forward(now time.Time, req core.Query) (*place.QueueLease, boo
 // forwardLocked returns the target for [Spiller.Forward], or the zero value.
 func (s *Spiller) forwardLocked(now time.Time, scope scope) (to core.SpillTarget, isFull bool) {
 	req, candidates := scope.req, s.candidatesLocked(now, scope)
-	if place.HasState(&req.Request) && len(candidates) > 0 { // the choice must depend on neither load nor listings
+	if place.HasState(&req.Request) && len(candidates) > 0 { // related requests must reach one region, whatever the load
 		return slices.MinFunc(candidates, s.byDistance), false
 	}
 	queues := scope.withQueues(candidates)
@@ -51,14 +53,15 @@ func (s *Spiller) forwardLocked(now time.Time, scope scope) (to core.SpillTarget
 	}
 	cost := func(t core.SpillTarget) int {
 		if s.usageLocked(s.budgetOf(t.Region, nameOf(&req.Request))).hasJustRefused(now) {
-			return math.MaxInt // it would otherwise look idle
+			return math.MaxInt // it has few of this agent's requests because it refuses them, and would look idle
 		}
 		return s.roundsLocked(&req.Request, t.Region)
 	}
 	return slices.MinFunc(queues, func(a, b core.SpillTarget) int { return cmp.Compare(cost(a), cost(b)) }), true
 }
 
-// chooseWithoutQueueLocked chooses among regions without a listing: a target as for overflow, or else a last copy.
+// chooseWithoutQueueLocked chooses among regions that are not known to queue the request. It picks a target as for overflow, or
+// else the first candidate that has not just refused a request.
 func (s *Spiller) chooseWithoutQueueLocked(now time.Time, scope scope, candidates []core.SpillTarget) core.SpillTarget {
 	if to := s.chooseLocked(now, scope, true); to.Region != "" {
 		return to
@@ -90,7 +93,8 @@ func (s *Spiller) distance(to core.RegionID) core.Micros {
 	return latency.Estimate(here.Location, there.Location)
 }
 
-// roundsLocked returns how many times over this agent's requests fill a region's slots, without those that req would pass.
+// roundsLocked returns this agent's requests per slot in a region, rounded down. It leaves out those of low priority if req would
+// be served before them.
 func (s *Spiller) roundsLocked(req *core.Request, region core.RegionID) int {
 	used := s.usageLocked(s.budgetOf(region, nameOf(req)))
 	ahead := used.inFlight
@@ -114,10 +118,11 @@ func isCautious(req *core.Query) bool {
 	return req.LastResort != nil || !goesAtOnce
 }
 
-// holdsBackLocked applies [cautiousRounds].
+// holdsBackLocked reports whether the request should wait here for now, because the regions in queues have reached
+// [cautiousRounds].
 func (s *Spiller) holdsBackLocked(req *core.Query, queues []core.SpillTarget) bool {
 	if req.LastResort != nil && len(queues) > 0 {
-		var room core.MilliSlots // other requests do not count, or a job would keep these from their turn
+		var room core.MilliSlots // only requests with a last resort count, or a batch job could keep them out of every queue
 		for _, t := range queues {
 			room += cautiousRounds*s.slotsIn(t.Region, &req.Request) - s.usageLocked(s.budgetOf(t.Region, nameOf(&req.Request))).withResort
 		}
@@ -135,12 +140,14 @@ func (s *Spiller) hasPods(region core.RegionID, req *core.Query) bool {
 	return roster.HasPods(s.followers(), s.opts.Snapshot().Region(region), nameOf(&req.Request))
 }
 
-// withQueues removes the regions without a listing, which get requests only for free slots.
+// withQueues returns the candidates that are known to be able to serve the request, and would queue it. The others get requests
+// only for free slots.
 func (c scope) withQueues(candidates []core.SpillTarget) []core.SpillTarget {
 	return slices.DeleteFunc(slices.Clone(candidates), func(t core.SpillTarget) bool { return !c.holders.IsAble(t.Region) })
 }
 
-// candidatesLocked returns the regions to which a request could be forwarded: the directors' targets, or else the last copies.
+// candidatesLocked returns the regions to which a request could be forwarded: the directors' targets or, if none is usable, the
+// other regions that have the model, such as drained ones.
 func (s *Spiller) candidatesLocked(now time.Time, scope scope) []core.SpillTarget {
 	req, same := scope.req, s.sameAs(*scope.req)
 	row, isPlanned := s.rowLocked(now, nameOf(&req.Request))
@@ -153,7 +160,8 @@ func (s *Spiller) candidatesLocked(now time.Time, scope scope) []core.SpillTarge
 	if len(targets) > 0 {
 		return targets
 	}
-	// A request that cannot wait does not rely on the plan, which shows a drain before the region's status does.
+	// A request that takes no slot cannot wait, so it does not rely on the plan, which shows a drain before the region's status
+	// does.
 	planFindsNone := isPlanned && len(row.Targets) == 0 && !req.NoSlot
 	for peer := range s.holdersOf(now, scope) {
 		isPaused := s.failedLocked(peer.ID, now) && !req.NoSlot // it may just have restarted
@@ -161,15 +169,15 @@ func (s *Spiller) candidatesLocked(now time.Time, scope scope) []core.SpillTarge
 		case !same(peer.ID), isPaused:
 		case !s.hasPods(peer.ID, req):
 			podless = append(podless, t)
-		case peer.Draining, peer.Stopping, !planFindsNone: // otherwise the directors have lost it
+		case peer.Draining, peer.Stopping, !planFindsNone: // otherwise directors consider it lost
 			serving = append(serving, t)
 		}
 	}
 	slices.SortFunc(serving, s.byDistance)
 	slices.SortFunc(podless, s.byDistance)
-	mayFallBack := place.IsDuplex(&req.Request) && req.MaxWait > 0 // but not once it has been sent
+	mayFallBack := place.IsDuplex(&req.Request) && req.MaxWait > 0 // it cannot fall back once it has been sent
 	awaitsPodsHere := scope.holders.IsAble(s.opts.Region) || mayFallBack || req.LastResort != nil
-	skipsPodless := awaitsPodsHere && !req.NoSlot // that may just have got a pod, and answers at once
+	skipsPodless := awaitsPodsHere && !req.NoSlot // such a region may just have got a pod, and answers a NoSlot request at once
 	if len(serving) > 0 || skipsPodless {
 		return serving
 	}

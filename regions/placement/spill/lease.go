@@ -110,7 +110,7 @@ func (l *Lease) Done(now time.Time, out core.Outcome) {
 	case out.End == core.EndPodLost && !out.SawBytes:
 		// A response that breaks off later may be the fault of one pod, not of the region.
 		l.link.failed = now
-	case out.End == core.EndNotStarted && l.mayWait && now.Sub(l.sent) >= place.MinStay: // it was not refused
+	case out.End == core.EndNotStarted && l.mayWait && now.Sub(l.sent) >= place.MinStay: // handed back, not refused
 	case out.End == core.EndNotStarted && l.low:
 		used.fullForLow = used.fullForLow.after(now, l.sent, used.lowInFlight)
 	case out.End == core.EndNotStarted:

@@ -16,8 +16,9 @@ const (
 	// lostPause is how long a region is skipped after a connection failure. In that time the directors notice a lost region too.
 	lostPause = 3 * time.Second
 
-	// A link is blocked if it has failed for blockedAfter, and directors still name its region as a target. They drop a region that
-	// is down much sooner. That lapses after blockedFor without another failure, since only the links to targets are probed.
+	// A link is blocked if it has failed for blockedAfter while directors still name its region as a target. They would have
+	// dropped a region that is down much sooner. The block ends after blockedFor without another failure, because only the links
+	// to current targets are probed.
 	blockedAfter = 8 * time.Second
 	blockedFor   = 30 * time.Second
 
@@ -30,10 +31,10 @@ const (
 	// ProbeBytes is the size of a probe that times a link. It is that of a coding agent's usual request.
 	ProbeBytes = 256 << 10
 
-	// A link is slow if it takes over slowUpload for ProbeBytes, and over the slowStartTrips that a new connection needs on any link.
-	// It is timed again after retimeFactor times as long as that takes, so that probes use little of it. While no request has a use
-	// for it, it is timed every retimeUnused. Of its other links, a gateway times one in retimeSpacing on average, which adds
-	// about 3 % to the traffic of an idle fleet of 20 regions.
+	// A link is slow if uploading ProbeBytes takes longer than slowUpload, and longer than the slowStartTrips round trips that a
+	// new connection needs on any link. A slow link is timed again after retimeFactor times the duration of that upload, so that
+	// probes use little of its bandwidth. While no request needs it, it is timed every retimeUnused. Of its other links, a
+	// gateway times one every retimeSpacing on average, which adds about 3 % to the traffic of an idle fleet of 20 regions.
 	slowUpload     = time.Second
 	slowStartTrips = 6
 	retimeFactor   = 10
@@ -41,7 +42,7 @@ const (
 	retimeSpacing  = 20 * time.Minute
 )
 
-// link describes the way to one region. The zero value works, and has not been timed.
+// link describes the network path to one region. The zero value works, and has not been timed.
 type link struct {
 	uploads
 	rtt time.Duration
@@ -90,7 +91,8 @@ func (l *link) failProbe(now, directed time.Time) {
 	}
 }
 
-// consider returns how long a body would take to upload, beyond a round trip.
+// consider returns how long a body would take to upload, beyond a round trip. A large body also marks the link as worth timing
+// again.
 func (l *link) consider(now time.Time, bytes int) time.Duration {
 	l.isWanted = l.isWanted || bytes >= leastTimedBytes
 	return l.expected(now, bytes, l.rtt)
@@ -201,7 +203,7 @@ func (s *Spiller) Links(now time.Time) (troubles []Trouble) {
 // BlockedHolders returns the regions that could serve a request, if the links to all of them are blocked. Otherwise it returns
 // nil. isHeldHere reports whether this region could serve the request too, once it has a pod.
 func (s *Spiller) BlockedHolders(now time.Time, req core.Query) (blocked []core.RegionID, isHeldHere bool) {
-	req.ExcludedRegions = nil // it holds the regions that the request has failed to reach
+	req.ExcludedRegions = nil // those are the regions that the request has failed to reach, and must count here
 	scope := s.scopeOf(&req)
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -55,7 +55,8 @@ func (s *Spiller) Replan(now time.Time) {
 	}
 }
 
-// ownPlanKept is how long the local rows fill the gaps in those from directors, which send each within 7 s.
+// ownPlanKept is how long the locally computed rows are kept after directors return, for the models whose rows have not arrived
+// yet. Directors send each row within 7 s.
 const ownPlanKept = 8 * director.SpillEvery
 
 // forgetOwnPlan drops the local rows once directors have replaced them. They would keep a removed name alive.

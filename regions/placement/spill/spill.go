@@ -1,4 +1,4 @@
-// Package spill chooses a peer region for requests that no local pod can take. It follows the
+// Package spill chooses a peer region for requests that leave this one. It follows the
 // directors' latest spillover rows. A row ([core.SpillRow]) lists, for one model, the target
 // regions and the budget of each: the number of slots that this region may use there. If the rows
 // expire, it runs the same planner on the agent's own view of the fleet.
@@ -8,9 +8,10 @@
 //   - targets.go: the targets that a request's geography and key allow.
 //   - compare.go: each target's load and caches, for package soonest.
 //   - link.go and uploads.go: whether the link to each target works, and how fast it is.
-//   - weights.go: the targets that have other weights, and so get only what this region cannot serve.
+//   - weights.go: the targets that have other model weights, and so get only requests that this region cannot serve.
 //   - forward.go: the region in whose queue a request waits if no local pod can serve it.
-//   - followers.go: the targets of an adapter or an idle model, which follows another model's plan.
+//   - followers.go: the targets of a follower. That is an adapter or an idle model, which has no row of its own and uses that of
+//     another model, its leader.
 package spill
 
 import (
@@ -64,15 +65,15 @@ type Spiller struct {
 	agents    int // number of live agents; 0 before Divide
 
 	traffic      map[core.ModelName]*soonest.Traffic // of the models in the agent's last status
-	otherWeights map[target]bool                     // what has been compared since that status
+	otherWeights map[target]bool                     // cached results of hasOtherWeightsLocked, cleared with each status
 }
 
 type receivedRow struct {
 	core.SpillRow
 	received time.Time
 	failover failoverPeak
-	// withdrawn is set once the model has no plan of its own. The row still serves the followers of a former leader,
-	// until their new one is known.
+	// withdrawn is set once directors no longer plan for the model. Names that followed it keep using the row until their new
+	// leader is known.
 	withdrawn bool
 }
 
@@ -248,7 +249,8 @@ func (s *Spiller) Knows(m core.ModelName) bool {
 	return isPlanned || own
 }
 
-// Out returns the slots that this agent holds in peer regions, per model, for requests that more local pods could serve.
+// Out returns, per model, the slots that this agent uses in peer regions for requests that would run here if there were more
+// local pods.
 func (s *Spiller) Out() map[core.ModelName]core.MilliSlots {
 	return s.sum(func(x *usage) core.MilliSlots { return x.out })
 }

@@ -19,11 +19,11 @@ type upload struct {
 
 // uploads measures the speed of a link. Loss and distance limit each upload by itself, and the link's rate limits all together.
 type uploads struct {
-	alone, together speed.Meter // for each byte of one upload, and of all that arrived meanwhile
+	alone, together speed.Meter // time per byte of one upload, and per byte of all uploads that finished meanwhile
 	timed           time.Time   // when the latest sample was taken
 	delivered       int64
 	pending         []*upload
-	confirms        bool // the region says when it has a body, which it does not behind a proxy
+	confirms        bool // the region confirms the receipt of each body, which it does not behind a proxy
 }
 
 // begin records the start of an upload, and reports whether that is pending until the region confirms it.

@@ -24,7 +24,7 @@ type usage struct {
 	levels    []level         // oldest first, at most one per millisecond; the first predates the averaging window
 
 	lowInFlight      core.MilliSlots // the part of inFlight that has low priority
-	out, lowOut      core.MilliSlots // the parts of those that more local pods could serve
+	out, lowOut      core.MilliSlots // the parts of inFlight and lowInFlight that would run here if there were more local pods
 	withResort       core.MilliSlots // the part of inFlight that a hosted provider could serve
 	cold             core.MilliSlots // the part of inFlight whose long prompts were new to the region
 	full, fullForLow backoff         // after refusals of a slot
