@@ -7,11 +7,12 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
-// Two deaths in a row do not prove that a request kills pods, because the pods of a machine that is reclaimed also die in
-// turn. Such a request waits until no more pods die. It then gets one more try:
+// If two pods in a row die while they run a request, it is suspected of crashing them. That is no proof, because the pods of a
+// machine that is reclaimed also die one after another. The request therefore waits until no more pods die. It may then get one
+// more attempt, its crash retry:
 //
-//   - on any pod, if more pods have died than it ran on;
-//   - on any but a region's last pod, if the deaths do not single it out.
+//   - on any pod, if pods that it did not run on have died too;
+//   - on any but a region's last pod, if the timing of the deaths does not point to this request.
 
 const (
 	// noticeDeath is how long health checks may take to notice the death of an idle pod.
@@ -20,17 +21,17 @@ const (
 	longestCrashWait = 30 * time.Second
 )
 
-// crashRetry is the state of a request's one appeal.
+// crashRetry is the state of a request's crash retry. A request gets at most one.
 type crashRetry struct {
 	at               *pool.Lease // the attempt that ended in the second death
 	decided, granted bool
 }
 
-// isGrantedAt reports whether the death of the attempt's pod has been excused.
+// isGrantedAt reports whether the request has been granted its crash retry after the attempt r.
 func (a crashRetry) isGrantedAt(r Result) bool { return a.granted && a.at == r.Dest.Pod }
 
-// decideCrashRetry takes one death off the count if the request may be innocent. It returns how long to wait for the evidence,
-// or 0 if there is nothing more to decide.
+// decideCrashRetry grants the crash retry if the request may not have caused the deaths, by taking one death off its count. It
+// returns how long to wait first to see whether more pods die, or 0 if there is nothing more to decide.
 func (p *Policy) decideCrashRetry(now time.Time, r Result, f Facts) time.Duration {
 	k := &p.kills
 	if !k.mayGetCrashRetry(r, f) {
@@ -44,7 +45,7 @@ func (p *Policy) decideCrashRetry(now time.Time, r Result, f Facts) time.Duratio
 		return !slices.ContainsFunc(failures, func(f podFailure) bool { return f.lease.Pod().ID == d.Pod })
 	})
 	if !otherPodsDied && k.count() < MaxKills {
-		return 0 // nothing is held against the request, so its client may repeat it
+		return 0 // the request does not count as a cause of crashes, so its client may repeat it
 	}
 	if k.crashRetry.at == nil {
 		k.crashRetry.at = r.Dest.Pod
@@ -66,8 +67,9 @@ func (p *Policy) decideCrashRetry(now time.Time, r Result, f Facts) time.Duratio
 	return 0
 }
 
-// mayGetCrashRetry reports whether only two deaths stop the request, and both are of this region's engines. One worker's
-// death can take several routers down, and nothing is known about the deaths that are counted elsewhere.
+// mayGetCrashRetry reports whether nothing but two pod deaths prevents a retry, and both pods are engines in this region. Routers
+// do not qualify, because one worker's death can take several of them down. Nor do deaths that were counted elsewhere, because
+// nothing is known about them.
 func (k *kills) mayGetCrashRetry(r Result, f Facts) bool {
 	if r.At != Pod || !r.mayBeDeath() || k.crashRetry.decided || k.elsewhere > 0 {
 		return false
@@ -77,13 +79,13 @@ func (k *kills) mayGetCrashRetry(r Result, f Facts) bool {
 	return canGoOn && (k.count() == MaxKills || lacksReplay)
 }
 
-// causedBothCrashes reports whether two deaths point to this request. If it shares them with other requests, both must have come
-// right after its arrival, and equally soon.
+// causedBothCrashes reports whether the timing of two deaths points to this request. If the second pod also ran other crash
+// suspects, both deaths must have come right after this request arrived, and equally soon.
 func causedBothCrashes(first, second podFailure, deaths []pool.Death) bool {
 	isEarly, isRepeat := max(first.after, second.after) < steadyFlow, isSamePoint(first.after, second.after)
 	if slices.ContainsFunc(deaths, func(d pool.Death) bool { return d.Pod == second.lease.Pod().ID && d.Suspects > 1 }) {
 		return isEarly && isRepeat
 	}
-	// A continuation begins at the point where the output has stopped, so its time says nothing.
+	// A resumed stream starts where the output stopped, so it would crash the second pod before any output, whatever the times.
 	return isEarly || isRepeat || first.shown && !second.shown
 }

@@ -8,9 +8,9 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
-// Futility remembers when a request last failed although it was retried, per known model and kind of failure. Until one
-// does, the fault is in some destination, and retries add no load that the budgets would have to bound. The zero value
-// is ready, and it is safe for concurrent use.
+// Futility remembers when a request last failed although it was retried, per known model and kind of failure. As long as retries
+// succeed, the fault is in some destination and not in the requests, so retries are allowed even beyond the budgets. The zero
+// value is ready, and it is safe for concurrent use.
 type Futility struct {
 	mu   sync.Mutex
 	last map[futileRetry]time.Time
@@ -42,7 +42,7 @@ func (f *Futility) record(now time.Time, retry futileRetry) {
 	f.last[retry] = now
 }
 
-// none reports whether no such retry has been futile within the budgets' window.
+// none reports whether no request has failed after such a retry within the budgets' window.
 func (f *Futility) none(now time.Time, retry futileRetry) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -8,8 +8,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
-// MaxKills is how many pods may die with a request before it is taken for the cause, and is not sent again. See
-// crashretry.go for the exceptions.
+// MaxKills is the number of pods that must die while they run a request for it to be considered the cause. The request is then
+// not sent again, and its client gets the error. See crashretry.go for the exceptions.
 const MaxKills = 2
 
 // steadyFlow is how long a stream must flow to show that it does not kill a pod at once.
@@ -23,7 +23,7 @@ type kills struct {
 	elsewhere  int // in other regions, or during a client's earlier try
 	failures   []podFailure
 	flowed     time.Duration // Result.Flowed of the latest failure
-	uncounted  []podFailure  // the failures before a late death; they have still used up replays
+	uncounted  []podFailure  // earlier failures that no longer count as kills; they have still used up replays
 	crashRetry crashRetry
 }
 
@@ -36,13 +36,13 @@ type podFailure struct {
 	shown bool          // the attempt had streamed output
 }
 
-// note records an attempt. It may be called again with the same one.
+// note updates the count after an attempt. Steady output clears it. A second call for the same attempt has no effect.
 func (k *kills) note(now time.Time, r Result, fate Fate) {
 	known := slices.ContainsFunc(k.failures, func(f podFailure) bool { return f.lease == r.Dest.Pod })
 	if known {
 		return
 	}
-	// A request that kills at one point of its output does so again before the continuation has any.
+	// A request that crashes pods at one point of its output would do so again before the resumed stream had any output.
 	passedThatPoint := r.Flowed > 0 && k.flowed >= steadyFlow
 	if r.Flowed >= steadyFlow || passedThatPoint {
 		*k = kills{}
@@ -61,8 +61,9 @@ func (k *kills) note(now time.Time, r Result, fate Fate) {
 	}
 }
 
-// repeats reports whether a pod that is still down failed after about the same time. A request that kills slowly does so
-// at one point of its work, and a rolling restart waits for each pod to return.
+// repeats reports whether an earlier attempt failed after about the same time, on a pod that is still down. That points to the
+// request: one that crashes pods slowly does so at the same point of its work, whereas a rolling restart waits for each pod to
+// return.
 func (k *kills) repeats(now time.Time, after time.Duration) bool {
 	return slices.ContainsFunc(k.failures, func(f podFailure) bool {
 		return isSamePoint(f.after, after) && !f.lease.Verdict(now).State.Takes()
@@ -87,8 +88,9 @@ func (k *kills) count() int {
 // Kills returns how many pods have died in a row while they ran the request.
 func (p *Policy) Kills() int { return p.kills.count() }
 
-// MayCopyAgain reports whether another copy may follow one that has ended. If a pod has died with the request, the
-// original's pod may be dying too, until it has outlived a long silence.
+// MayCopyAgain reports whether another copy of the request may follow one that has ended. If one pod has already died with the
+// request, the original's pod may be dying too. The next copy then waits until that pod has survived a silence of
+// [evict.LongSilence].
 func (p *Policy) MayCopyAgain(silence time.Duration) bool {
 	if silence < evict.LongSilence {
 		return p.Kills() == 0
@@ -96,8 +98,8 @@ func (p *Policy) MayCopyAgain(silence time.Duration) bool {
 	return p.Kills() < MaxKills
 }
 
-// CarryKill records that a pod has died with the request before it came here. One is the most that a caller can claim,
-// so that a wrong claim fails no request by itself.
+// CarryKill records that a pod died with the request before it came here. A caller can report only one such death, so that a
+// false report cannot fail a request by itself.
 func (p *Policy) CarryKill() { p.kills.elsewhere = 1 }
 
 // FailedOn returns the pods whose death would count toward [Policy.Kills].
@@ -109,6 +111,6 @@ func (p *Policy) FailedOn() []*pool.Lease {
 	return leases
 }
 
-// IsCrashSuspect reports whether the next pod's death would stop the request. That pod should then be checked first, and get a new
-// connection, so that one which is already dying is not taken for a victim.
+// IsCrashSuspect reports whether a pod has died with the request, so that another death would end its retries. The next pod
+// should then be checked first, and get a new connection, so that the request is not blamed for a pod that was already dying.
 func (p *Policy) IsCrashSuspect() bool { return p.Kills() > 0 }

@@ -12,8 +12,8 @@ import (
 // askAgainAfter is how long a request waits after a pod has refused it more than once.
 const askAgainAfter = 250 * time.Millisecond
 
-// Next says what follows an attempt, and charges the request's limits and its model's budgets. For a result at stage
-// [Answered], call it before the destination's lease is released. ARCHITECTURE.md has these rules as a table.
+// Next decides what follows an attempt, and charges the request's limits and its model's budgets. For a result at stage
+// [Answered], call it before the destination's lease is released. README.md has these rules as a table.
 func (p *Policy) Next(now time.Time, r Result, f Facts) Step {
 	if f.Fate == Unchecked && r.mayBeDeath() {
 		return Step{Do: Check}
@@ -26,7 +26,7 @@ func (p *Policy) Next(now time.Time, r Result, f Facts) Step {
 		f.Rerun = Always
 	}
 	step := p.choose(now, r, f)
-	// A guest's own region may yet find it another.
+	// A spilled-in request has not failed for good: the region that sent it may still retry it.
 	if step.Do == Deliver && r.Cause.failure() && !p.isSpilledIn() {
 		p.Futility.record(now, p.futilityKey(p.retriedAfter))
 	}
@@ -94,8 +94,9 @@ func (p *Policy) afterInterruption(now time.Time, r Result, f Facts) Step {
 	return Step{Do: Resume}
 }
 
-// afterOverflow decides about a request that has outgrown a shared context together with others. No pod is at fault, so it
-// may return to the same one. It then needs room for its largest possible size, and so carries no overflow there or elsewhere.
+// afterOverflow decides about a request that has outgrown a shared context together with others. No pod is at fault, so the
+// request may return to the same one. It then needs room for its largest possible size, so that it causes no further overflow of
+// a context, there or elsewhere.
 func (p *Policy) afterOverflow(r Result, f Facts) Step {
 	p.Search.Query.Overflowed = true
 	switch {
@@ -108,7 +109,8 @@ func (p *Policy) afterOverflow(r Result, f Facts) Step {
 	}
 }
 
-// afterTooLong decides about a request that exceeds its pod's context. Each retry rules out a size, which bounds them.
+// afterTooLong retries a request that exceeds its pod's context on a pod with a larger one. Each retry rules out one context
+// size, which bounds the number of retries.
 func (p *Policy) afterTooLong(r Result, f Facts) Step {
 	if f.Rerun < IfRefused || !p.Search.NeedLargerContext(r.Dest) {
 		return Step{Do: Deliver}
@@ -120,8 +122,8 @@ func (p *Policy) afterTooLong(r Result, f Facts) Step {
 func (p *Policy) afterRefusal(now time.Time, r Result, f Facts) Step {
 	step, pod := Step{Do: Queue}, r.Dest.Pod
 	alone := pod.IsOnlyRequest(now)
-	// An engine may refuse one request for good. That must not keep the pod from serving others, so only a request's
-	// first refusal counts, and its last, after which the queue turns it away.
+	// An engine may refuse one particular request every time. That must not keep the pod from serving others, so the pool hears
+	// only of a request's first refusal by each pod, and of its last, after which the queue turns it away.
 	expired := p.Search.Expired(now)
 	if !expired && slices.Contains(p.refusedBy, r.Dest.PodID()) {
 		step.After = askAgainAfter
@@ -135,8 +137,8 @@ func (p *Policy) afterRefusal(now time.Time, r Result, f Facts) Step {
 	if expired && !p.Tries.Miss() {
 		return Step{Do: Deliver}
 	}
-	// A pod that refuses its only request may be broken rather than full, as behind a sidecar. Waiting would then be
-	// futile, so find out.
+	// A pod that refuses its only request may be broken rather than full, as behind a sidecar. Waiting for it would then be
+	// futile, so try another region, and have the pod probed.
 	if step.Distrust = alone && f.Rerun == Always && r.Cause == Full; step.Distrust {
 		if to := p.Search.AfterRefusal(now, r.Dest); !to.None() {
 			return Step{Do: Send, To: to, Distrust: true}
@@ -179,7 +181,8 @@ func (p *Policy) afterFailedConnection(now time.Time, r Result, f Facts) Step {
 // budget protects busy pods, so it applies only if the request has to wait for one.
 func (p *Policy) afterLoss(now time.Time, r Result, f Facts) Step {
 	p.Avoid(now, r, f)
-	// A guest does not wait here, but returns to its region. A lost region's requests double no work.
+	// These retries need neither a free slot nor budget. A spilled-in request does not wait here, but returns to the region that
+	// sent it. Retrying the requests of a lost region duplicates no work.
 	free := r.Cause == Stalled || r.Cause == Moved || r.At == Region || p.isSpilledIn()
 	var to place.Place
 	if !free {
@@ -270,7 +273,7 @@ func (p *Policy) vacancy(now time.Time, r Result) place.Place {
 	return to
 }
 
-// goOn sends the request to another destination than the attempt's.
+// goOn retries the request at a destination other than the attempt's.
 func (p *Policy) goOn(now time.Time, r Result, f Facts) Step {
 	hasResponse := r.Stage == Answered && !r.At.Local()
 	if other := p.Avoid(now, r, f); hasResponse && !other {

@@ -9,7 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
-// Policy holds what one request has been through. It is not safe for concurrent use.
+// Policy holds one request's retry state. It is not safe for concurrent use.
 type Policy struct {
 	// Search finds the request's destinations, and Tries counts its attempts against the limits and budgets.
 	Search *place.Search
@@ -23,7 +23,7 @@ type Policy struct {
 	refusedBy    []core.PodID // pods that had no room for the request
 	suspect      *pool.Lease  // pod that returned an error; either the pod or the request is at fault
 	errors       int          // errors that were retried
-	retriedAfter Cause        // the first of them
+	retriedAfter Cause        // the cause of the first of those errors
 	doubting     bool         // a retry is charged to the budget for errors that the request may have caused
 	crowded      bool         // a region's queue has turned the request away
 	copyFailed   bool         // a copy of the request has failed on a pod, which counts as its replay
@@ -74,8 +74,9 @@ func (p *Policy) isLastPeer(now time.Time, r Result) bool {
 	return !rest.CanSpill(now) && rest.Podless()
 }
 
-// Ban keeps the request from ever returning to a destination that it leaves as stalled. answersProbes means that the
-// pod has stalled unnoticed by its probes, which then do not vouch for the other pods either.
+// Ban keeps the request from ever returning to a destination at which it has stalled. answersProbes means that the pod still
+// passes its probes. The other pods' probes then prove nothing either, so the request prefers another region unless they are
+// serving requests.
 func (p *Policy) Ban(now time.Time, r Result, answersProbes bool) {
 	p.Search.Ban(r.Dest)
 	p.leftStalled = true
@@ -133,7 +134,7 @@ func (p *Policy) Renew() {
 	*p = Policy{Search: p.Search, Tries: p.Tries, Futility: p.Futility, Charged: p.Charged}
 }
 
-// Fork returns the policy of a copy of the request, which has the given search. A copy retries only what has not started.
+// Fork returns the policy for a copy of the request, which has the given search. A copy is retried only if it did not start.
 func (p *Policy) Fork(search *place.Search) Policy {
 	return Policy{
 		Search:   search,
@@ -143,7 +144,7 @@ func (p *Policy) Fork(search *place.Search) Policy {
 	}
 }
 
-// Join adds what a copy of the request has been through. won means that the copy goes on in its place.
+// Join merges the failures of a copy into the request's policy. won means that the copy replaces the original attempt.
 func (p *Policy) Join(fork *Policy, won bool) {
 	p.kills.failures = append(p.kills.failures, fork.kills.failures...)
 	failed := p.copyFailed || len(fork.kills.failures) > 0

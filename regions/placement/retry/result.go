@@ -1,7 +1,9 @@
 // Package retry decides what follows a failed attempt. Gateways, rhumb connect and the simulator all describe the
 // attempt as a [Result], and do what [Policy.Next] says. The package does no I/O and reads no clock.
 //
-// next.go has the rules. tries.go holds a request's limits, and budget.go bounds the load that a model's retries add.
+// next.go has the rules. tries.go holds a request's limits, and budget.go bounds the load that a model's retries add. A replay is
+// a retry of a request that may have run, and a miss is an attempt that did not start. kills.go and crashretry.go keep a request
+// that crashes pods from being sent to one pod after another.
 package retry
 
 import (
@@ -52,7 +54,7 @@ const (
 	Unfit     // a region can never serve it: it lacks the API, the model or the weights
 	NotBegun  // a pod is shutting down or has unloaded the model, or the transport says that nothing began
 	TooLong   // it exceeds a pod's context, and another pod's may be larger
-	Amended   // a pod may have refused a header that the proxy added, and leaves out from now on
+	Amended   // a pod may have refused a header that the proxy added; the proxy omits it from now on
 	Full      // a pod refused it with a status
 	QueueFull // Triton's queue refused it
 	Busy      // Triton's queue dropped it, but earlier steps of an ensemble may have run
@@ -105,11 +107,11 @@ type Result struct {
 	Reused bool
 	// Flowed is how long it streamed output, or 0 if it had none.
 	Flowed time.Duration
-	// Kills is the region's count for [Policy.Kills], if it has reported one.
+	// Kills is the number of pods that the other region reports as having died with the request; see [Policy.Kills].
 	Kills int
 }
 
-// mayBeDeath reports whether the decision depends on a health check.
+// mayBeDeath reports whether the destination may have died, so that the decision needs a health check of it.
 func (r Result) mayBeDeath() bool {
 	if r.At == Region {
 		return r.Cause == Lost || r.Cause == Unreached || r.Cause == Ailing
@@ -158,7 +160,8 @@ type Facts struct {
 	Replayable bool
 	// Whole means that the request body was complete when the attempt began.
 	Whole bool
-	// Held means that the request is huge, and that its pod paused after receiving it.
+	// Held means that the request is huge, and that its pod paused after receiving it. It is not retried, because it could pause
+	// the next pod too.
 	Held bool
 	// LastRegion means that a client's proxy knows no other region for the request.
 	LastRegion bool
