@@ -9,11 +9,11 @@ import (
 )
 
 const (
-	// workPerWaste is how many seconds a model's requests must run to pay for one second of a needless copy.
+	// A model earns one second of budget for needless copies for every workPerWaste seconds that its requests run.
 	workPerWaste = 33
-	// stake is what a running copy is expected to cost if it turns out to be needless.
+	// stake is the budget reserved for each running copy: what it is expected to cost if it turns out to be needless.
 	stake = overdueSilence
-	// maxSaved keeps a long healthy period from paying for a long run of needless copies.
+	// maxSaved caps the budget, so that a long healthy period does not pay for a long run of needless copies.
 	maxSaved = 10 * time.Minute
 )
 
@@ -23,11 +23,11 @@ type Credit uint8
 // The states of a budget.
 const (
 	Ample  Credit = iota
-	Staked        // the running copies would use it up, and none has just won
+	Staked        // the running copies would use it up if they were needless, and no copy has recently beaten its original
 	Spent
 )
 
-// Budgets bounds the time that each model spends on needless copies, which are those whose original went on. The zero
+// Budgets bounds the time that each model spends on needless copies: those whose original attempt went on after all. The zero
 // value is ready to use, and it is safe for concurrent use.
 type Budgets struct {
 	mu     sync.Mutex
@@ -52,7 +52,7 @@ func (b *Budgets) with(model core.ModelName, use func(*budget)) {
 	use(b.models[model])
 }
 
-// Earn records time for which the model's requests have run.
+// Earn adds to the model's budget, for time that its requests have run.
 func (b *Budgets) Earn(model core.ModelName, work time.Duration) {
 	b.with(model, func(m *budget) { m.balance = min(m.balance+work/workPerWaste, maxSaved) })
 }
@@ -62,7 +62,7 @@ func (b *Budgets) Begin(model core.ModelName) {
 	b.with(model, func(m *budget) { m.running++ })
 }
 
-// End records that a copy has delivered first, if won is set, or has ended otherwise.
+// End records that a copy no longer runs beside its original. won means that it delivered output first.
 func (b *Budgets) End(now time.Time, model core.ModelName, won bool) {
 	b.with(model, func(m *budget) {
 		m.running--

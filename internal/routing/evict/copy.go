@@ -3,8 +3,8 @@ package evict
 import "time"
 
 const (
-	// overdueSilence is how long a pod must show no progress to anyone before that alone is doubt. It leaves time for
-	// two copies of a short request within 45 s.
+	// overdueSilence is how long a pod must show no progress on any request before that alone is a reason to copy one. It leaves
+	// time for two copies of a short request within 45 s.
 	overdueSilence = 25 * time.Second
 	// OverdueFactor is how many times longer than usual a request must have waited to be overdue.
 	OverdueFactor = 8
@@ -16,21 +16,22 @@ const (
 // isOverdue reports whether a pod without any progress has held the request far longer than is usual for its size.
 func isOverdue(d Destination, r Request) bool {
 	least, due := overdueSilence, OverdueFactor*r.Usual
-	if r.Copies > 0 { // its client has waited elsewhere before
+	if r.Copies > 0 { // the client has already waited for an earlier copy
 		least, due = copyPatience, due/2
 	}
 	return d.Silence >= least && r.Usual > 0 && r.Silence >= max(streamSilence, due)
 }
 
-// copyHangs reports whether the request is a copy that should make way for another. Only the first does, and only if its
-// wait is unusual, because the request itself may be what stops the pods. A peer that fails it has judged the wait.
+// copyHangs reports whether the attempt is a copy that seems stuck too, and should end so that another copy can be sent. That
+// applies only to a request's first copy, and only after an unusually long wait, because the request itself may be what stops the
+// pods. In a peer region the wait need not be unusual: a peer that fails the copy has already judged it.
 func copyHangs(d Destination, r Request, doubt Reason) bool {
 	unusual := r.Usual > 0 && r.Silence >= OverdueFactor*r.Usual/2
 	suspect := unusual || d.Kind == Peer
 	return r.Role == Second && r.Copies == 1 && doubt != "" && suspect && r.Silence >= copyPatience
 }
 
-// mayRunAgain reports whether a doubt justifies the work of another attempt now.
+// mayRunAgain reports whether the sign of a stall in doubt justifies the work of another attempt now.
 func mayRunAgain(d Destination, r Request, doubt Reason) bool {
 	streamStopped := r.Stage == Flowing && r.EveryToken
 	unusual := streamStopped || r.Silence >= OverdueFactor*r.Usual
@@ -42,13 +43,13 @@ func mayRunAgain(d Destination, r Request, doubt Reason) bool {
 		return false
 	case doubt == Overdue:
 		return r.Credit == Ample || d.Hung
-	default: // two signs of a hang outweigh the budget, which another tenant may have spent
+	default: // a sign of a stall plus a long wait outweighs the budget, which another tenant may have spent
 		return r.Credit != Spent || longOverdue
 	}
 }
 
-// KeepsWaiting reports whether a copy that was made for the given doubt should stay in the queue. d is where the
-// original runs.
+// KeepsWaiting reports whether a copy that has no slot yet should stay in the queue. doubt is the reason for which it was made,
+// and d is where the original runs.
 func KeepsWaiting(d Destination, doubt Reason, credit Credit) bool {
 	if d.Kind == Pod && d.Health == Working {
 		return false
@@ -56,6 +57,6 @@ func KeepsWaiting(d Destination, doubt Reason, credit Credit) bool {
 	return doubt != Overdue || credit == Ample || d.Hung
 }
 
-// IsUrgent reports whether a request that cannot be copied has been in doubt for so long that it should give up its
-// attempt for a place in the queue.
+// IsUrgent reports whether a request that cannot be copied has been silent for so long that it should give up its attempt, and
+// queue for another destination.
 func IsUrgent(r Request) bool { return r.Silence >= overdueSilence }

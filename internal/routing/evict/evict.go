@@ -1,8 +1,9 @@
 // Package evict decides whether a running request stays at its destination, is copied, moves or fails. [Decide] is the
 // whole decision, for the proxy and for the simulator.
 //
-// Suspicion only steers new requests. A running request is ended only on proof, because a healthy engine may be silent
-// for minutes while it loads a model, reads a prompt or writes a tool call. In doubt, a copy runs beside it.
+// A destination that may have stalled gets no new requests, but its running requests are ended only on proof, because a healthy
+// engine may be silent for minutes while it loads a model, reads a prompt or writes a tool call. If there is only a sign of a
+// stall (a doubt), a second attempt (a copy) runs elsewhere, and the client gets the one that delivers first.
 package evict
 
 import (
@@ -15,11 +16,12 @@ const (
 	unansweredSilence = time.Second
 	// streamSilence is the gap between two tokens after which a stream has stopped.
 	streamSilence = 3 * time.Second
-	// peerSilence is how long another region has to look after a stream that has stopped. It needs 7 s to find a pod
-	// silent, and cannot ask for a bidirectional stream to be moved.
+	// peerSilence is how long a peer region is given to recover a stopped stream by itself. It needs 7 s to find that a pod is
+	// silent, and cannot ask this region to move a bidirectional stream.
 	peerSilence = 8 * time.Second
-	// briefHold is how long a request that may have paused its pod stays, if the model could do without the next pod too.
-	// A prompt that is not huge is tokenized by then, and any request that arrives as a pod freezes looks the same.
+	// briefHold is how long a request that may have paused its pod is kept from other pods, if the model could spare a second
+	// pod. By then, a prompt that is not huge has been tokenized. The request may well be harmless, because any request that
+	// arrives just as a pod freezes looks like the cause.
 	briefHold = 5 * time.Second
 	// LongSilence is how long a progress counter must stand still to prove a stall. A prompt that may have stopped
 	// a pod's streams gets at least as long to be read.
@@ -33,11 +35,11 @@ type Kind uint8
 const (
 	Pod    Kind = iota
 	Router      // the frontend of several workers, whose output hides one that has stalled
-	Peer        // another region, which looks after the request itself while it has a pod that works
+	Peer        // another region, which recovers the request itself while it has a pod that works
 	Remote      // a hosted provider, or a region of a client's proxy; nothing is known of its engines
 )
 
-// Health is what is known against a destination. Later values are stronger evidence.
+// Health is the evidence that a destination has stalled. Later values are stronger evidence.
 type Health uint8
 
 // The degrees of health.
@@ -64,11 +66,11 @@ type Destination struct {
 	Kind   Kind
 	Health Health
 	Ending Ending
-	// Reading means that the request's own prompt may have stopped the pod's streams, and may still be being read.
+	// Reading means that the pod may still be reading this request's prompt, and that this may be why its streams have stopped.
 	Reading bool
-	// Silence is how long the pod has held requests without showing progress to anyone.
+	// Silence is how long the pod has had requests without showing progress on any.
 	Silence time.Duration
-	// Hung means that it also answers no canary, and that no prompt that it holds explains this.
+	// Hung means that the pod also answers no canary (a test request), and that none of its prompts explains this.
 	Hung bool
 	// Widespread means that another pod, which had no prompt to read, has stopped answering at the same time.
 	Widespread bool
@@ -88,7 +90,7 @@ type Mobility uint8
 const (
 	Stateful    Mobility = iota // it needs this pod
 	Unique                      // it must not run again, or its output cannot be continued
-	Replayed                    // like Restartable, but it has no retry left, so it can only be copied
+	Replayed                    // like Restartable, but it has used its retries, so it can only be copied
 	Restartable                 // the client has no output, and the request may run again
 	Resumable                   // its output can be continued
 )
@@ -104,13 +106,13 @@ const (
 	Orphaned                // the client has left, and the request only holds its slot
 )
 
-// Role says whether an attempt is one of two.
+// Role says whether an attempt runs alone, or is the original or the copy of a pair.
 type Role uint8
 
 // The roles. A request has one copy at a time.
 const (
 	Only   Role = iota
-	First       // it has a copy, or another region is in charge of that
+	First       // it has a copy, or another region is in charge of copying it
 	Second      // it is a copy
 )
 
@@ -124,8 +126,8 @@ type Request struct {
 	TimedOut bool
 	// EveryToken means that the engine sends every token at once.
 	EveryToken bool
-	// Hold is how much longer the request stays, because it may have paused its pod and would pause the next. It is the
-	// rest of a result of watchdog.Holds.
+	// Hold is how much longer the request is kept from other pods, because it may have paused its pod and would pause the next
+	// one too. It is what remains of the time that watchdog.Holds has returned.
 	Hold time.Duration
 	Role Role
 	// Usual is how long the model's requests of its size wait for output, or 0 if that is unknown.
@@ -133,14 +135,14 @@ type Request struct {
 	// Copies counts the copies that were sent during this silence, and SinceCopy is the age of the latest.
 	Copies    int
 	SinceCopy time.Duration
-	// Credit is the state of its model's budget.
+	// Credit is the state of its model's budget for copies.
 	Credit Credit
 	// Duplex means that the client is still sending, so that the request cannot run twice at once.
 	Duplex bool
 	// Elsewhere means that another destination could serve it, or its client's retry. Only [Frozen] and TimedOut need it.
 	Elsewhere bool
-	// SpilledIn means that it came from another region, and Returned that no other region took it while this one is
-	// being emptied.
+	// SpilledIn means that the request came from another region. Returned means that this region is being emptied, but no other
+	// region took the request.
 	SpilledIn, Returned bool
 }
 
@@ -155,7 +157,7 @@ const (
 	Fail
 )
 
-// Reason is the ground for a decision. Those for staying despite a deadline are values of a metric's label.
+// Reason explains a decision. The reasons for staying despite a deadline are values of a metric's label.
 type Reason string
 
 // The reasons.
@@ -175,8 +177,9 @@ const (
 	NoDestination Reason = "no-destination"
 )
 
-// Decide returns what to do with a request. The first rule that applies decides: proof, then doubt, then a deadline.
-// A lost connection, an engine's error and the timeout for a whole request end an attempt without it.
+// Decide returns what to do with a running request. The first rule that applies decides: proof of a stall, then a sign of one,
+// then a destination that is about to stop. A lost connection, an engine's error and the timeout for a whole request end an
+// attempt without a call to Decide.
 func Decide(d Destination, r Request) (Action, Reason) {
 	var (
 		proven   = d.Health == Frozen && r.Silence > 0
@@ -185,9 +188,9 @@ func Decide(d Destination, r Request) (Action, Reason) {
 		movable  = r.Mobility >= Restartable
 		released = d.Widespread || d.Redundant && r.Silence >= briefHold
 		held     = r.Hold > LongSilence || r.Hold > 0 && !released
-		// A stream's keep-alives defeat its client's timeout, so nothing else would end its wait.
+		// A stream's keep-alives stop its client from timing out, so nothing else would end the wait.
 		waitsInVain = r.Stage != Unanswered && !r.Duplex && r.Silence >= LongSilence
-		// A region's output may hide one pod that has stalled.
+		// A peer never counts as just slow, because its other output may hide one pod that has stalled.
 		justSlow = d.Health == Working && !d.Quiet && d.Kind != Peer
 		// A copy is sent again to a free slot, so it needs no retry of its own.
 		survivesTimeout = !justSlow && !held && (movable || r.Role == Second)
@@ -226,7 +229,7 @@ func Decide(d Destination, r Request) (Action, Reason) {
 	}
 }
 
-// doubtAbout returns the ground for doubting that a request will go on, or "".
+// doubtAbout returns the sign that a request has stalled, or "" if there is none.
 func doubtAbout(d Destination, r Request) Reason {
 	stopped := r.EveryToken && r.Stage == Flowing && r.Silence >= streamSilence
 	switch {
