@@ -29,27 +29,29 @@ type Query struct {
 
 	// BodyBytes is the size of the body that another region would have to be sent, or 0 if it is unknown.
 	BodyBytes int
-	// Overflowed means that a pod has failed the request because its running requests had outgrown their shared context.
+	// Overflowed means that a pod has failed the request because its running requests had outgrown the context that they share.
+	// The retry then needs room for its largest possible size.
 	Overflowed bool
-	// Announced identifies the request among those whose context the pool counts while they look for a destination, or is 0.
+	// Announced is the ID under which the pool counts the request's need for cache room while it looks for a destination, or 0.
 	Announced uint64
 	// Overtakes means that other requests are queued ahead of this one, so it may only take a slot that is free.
 	Overtakes bool
 	// Queued is the length of the model's queue in the gateway. A long queue makes a slow pod worth using.
 	Queued int
 
-	// The terms of one claim on a pod.
+	// Exceptions that apply to one claim on a pod.
 
-	// MayExceedLimit lets the request exceed a full pod's limit by one. The other gateway whose request next ends on that pod then
-	// finds no room, so the slot passes to this gateway without standing idle.
+	// MayExceedLimit lets the request exceed a full pod's limit by one, to take over a slot from another gateway. When that
+	// gateway's next request on the pod ends, it finds the pod still full, so the slot changes hands without standing idle.
 	MayExceedLimit bool
-	// HeldSince, if set, lets the pool tell the request to wait for a full pod that has its prompt cached. It is when that
-	// wait began, or else the present.
+	// HeldSince, if set, lets the pool tell the request to wait for a full pod that has its prompt cached. It is the time when
+	// that wait began, or the current time if the request has not waited yet.
 	HeldSince time.Time
 }
 
-// LastResort is a destination outside the fleet. The proxy claims it and then refuses the request, which leaves the
-// sending to its caller. The methods must be quick, and may be called from any goroutine, but not concurrently.
+// LastResort is a destination outside the fleet, such as a hosted provider. The proxy claims it and then refuses the request, and
+// the proxy's caller sends the request there. The methods must be quick, and may be called from any goroutine, but not
+// concurrently.
 type LastResort interface {
 	// Ready reports whether Claim would succeed.
 	Ready(now time.Time) bool

@@ -5,13 +5,14 @@ import (
 	"time"
 )
 
-// Speed is how fast a region's pods serve a model, as requests have shown. It describes the pods, and not their load or the
-// sizes of their requests. It changes only when the evidence clearly has. The zero value means that the speed is unknown.
+// Speed is how fast a region's pods serve a model, as measured on requests. It describes the pods, and not their load or the
+// sizes of their requests. It changes only when the measurements clearly have. The zero value means that the speed is unknown.
 type Speed struct {
-	// Paces is the time for a unit of work, for each of four extreme ways to count the work of the same requests. How much a
-	// prompt costs relative to a response, and how much a batch slows a request, depends on the hardware and lies between them.
+	// Paces is the time per unit of work, under each of four extreme assumptions about how much work the same requests are. The
+	// cost of a prompt relative to a response, and how much a batch slows a request, depend on the hardware. The true values lie
+	// between those extremes.
 	Paces [4]time.Duration `json:"Paces"`
-	// Chance is how far chance may have moved the paces, as the natural logarithm of a factor.
+	// Chance is the sampling error of the paces, as the natural logarithm of a factor.
 	Chance Permille `json:"Chance"`
 	// Took is the time of a typical request.
 	Took Micros `json:"Took"`
@@ -22,9 +23,9 @@ type Speed struct {
 // IsKnown reports whether the speed has been measured.
 func (s Speed) IsKnown() bool { return s.Took > 0 }
 
-// Slowdown returns how many times as long as other's pods s's pods take for the same request, beyond chance. Only the factor that
-// holds for every way to count work is returned, so a different mix of requests or a fuller batch is no slowdown. The result is
-// 1 if s is not slower, or if either speed is unknown.
+// Slowdown returns how many times longer the same request takes on s's pods than on other's, after allowing for sampling error.
+// It uses the smallest ratio of the [Speed.Paces], so a different mix of requests or a larger batch does not count as a slowdown.
+// The result is 1 if s is not slower, or if either speed is unknown.
 func (s Speed) Slowdown(other Speed) float64 {
 	if !s.IsKnown() || !other.IsKnown() {
 		return 1
@@ -36,8 +37,8 @@ func (s Speed) Slowdown(other Speed) float64 {
 	return max(1, least/math.Exp(s.chanceWith(other)))
 }
 
-// LikelySlowdown is like [Speed.Slowdown], but takes the mean of the ways to count work. A slow region has fuller batches and other
-// requests than a fast one, so the proven factor can be far too low. The result is at most the square of that factor.
+// LikelySlowdown is like [Speed.Slowdown], but uses the geometric mean of the ratios. A slow region has larger batches and
+// different requests than a fast one, so the smallest ratio can be far too low. The result is at most the square of Slowdown's.
 func (s Speed) LikelySlowdown(other Speed) float64 {
 	proven := s.Slowdown(other)
 	if proven == 1 {
@@ -54,7 +55,7 @@ func (s Speed) chanceWith(other Speed) float64 {
 	return math.Hypot(float64(s.Chance), float64(other.Chance)) / float64(Whole)
 }
 
-// SinceUsual returns how many times as long as they used to the pods take, which is 1 unless they have slowed down.
+// SinceUsual returns the factor by which the pods have slowed down compared with their own past, or 1 if they have not.
 func (s Speed) SinceUsual() float64 {
 	if s.Usual <= 0 {
 		return 1

@@ -68,8 +68,8 @@ type Status struct {
 	TicketKey []byte `json:"TicketKey,omitempty"`
 	// ExtraPaths are the paths that the gateway serves besides the built-in routes.
 	ExtraPaths []string `json:"ExtraPaths,omitempty"`
-	// Spills are the requests that this agent has forwarded to other regions and that are still
-	// running. They are reported for operators; plans do not depend on them.
+	// Spills are the requests that this agent has sent to other regions and that are still running. They are reported for
+	// operators; plans do not depend on them.
 	Spills []Spill `json:"Spills,omitempty"`
 	// Forwarded counts the requests for models that only other regions have. Its entries have only a name, Queued and
 	// the counts of arrivals and failures. Plans do not depend on them.
@@ -162,7 +162,8 @@ type ModelStatus struct {
 	ContextTokens uint64 `json:"ContextTokens,omitempty"`
 	// LowContextTokens is the part of ContextTokens that only conversations of low priority need.
 	LowContextTokens uint64 `json:"LowContextTokens,omitempty"`
-	// NewcomerTokens is what recent long prompts need that may begin a conversation. It is not part of ContextTokens.
+	// NewcomerTokens is the cache room needed by recent long prompts that may be the first turns of conversations. It is not part
+	// of ContextTokens.
 	NewcomerTokens uint64 `json:"NewcomerTokens,omitempty"`
 	// CacheUnproven means that CacheTokens is a guess or unknown. The caches are then known to hold only ProvenCache tokens.
 	CacheUnproven bool   `json:"CacheUnproven,omitempty"`
@@ -182,24 +183,26 @@ type ModelStatus struct {
 	StartSpeed Speed `json:"StartSpeed,omitzero"`
 	// AliasOf is the model whose pods the status of a route describes.
 	AliasOf ModelName `json:"AliasOf,omitempty"`
-	// LowInFlight and LowQueued are the parts of InFlight and Queued that have low priority, and move no clients.
+	// LowInFlight and LowQueued are the parts of InFlight and Queued that have low priority. Directors move no clients for them.
 	LowInFlight uint32 `json:"LowInFlight,omitempty"`
 	LowQueued   uint32 `json:"LowQueued,omitempty"`
 	// Reserves means that the agent has recently had requests above low priority, for which its region keeps slots free.
 	Reserves bool `json:"Reserves,omitempty"`
-	// Proven is the part of learned Slots that the pods are known to run at once. Unproven means that some have never been
-	// full, so that the rest is a guess.
+	// Proven is the part of learned Slots that the pods have been seen to run at once. Unproven means that some pods have never
+	// been full, so that the rest of Slots is a guess.
 	Proven   MilliSlots `json:"Proven,omitempty"`
 	Unproven bool       `json:"Unproven,omitempty"`
-	// CanForward means that the agent sends each request to the region that finishes it soonest, and that many of the model's
-	// requests can go there cheaply.
+	// CanForward means that the agent sends each request to the region that will finish it soonest, and that most of the model's
+	// requests can be sent to another region cheaply.
 	CanForward bool `json:"Portable,omitempty"`
-	// StickyShare is the share of its clients' load that a portable region wants to forward itself, to keep their conversations on
-	// their caches.
+	// StickyShare is the share of its clients' load that a region with CanForward offers to forward itself. Directors then need
+	// not move those clients, whose conversations would lose their caches.
 	StickyShare Permille `json:"Anchor,omitempty"`
-	// Conversing names a few client networks that hold conversations. They stay when directors move other clients by load.
+	// Conversing names a few client networks that have conversations in progress. Directors leave them in this region when they
+	// move other clients because of load.
 	Conversing NetworkTags `json:"Conversing,omitzero"`
-	// Follows is set if this entry is derived from that of another model, which it names. It is not gossiped.
+	// Follows is set for an adapter or an idle model, whose entry is derived from that of the model named here. It is not
+	// gossiped.
 	Follows ModelName `json:"Follows,omitempty"`
 }
 
@@ -255,7 +258,7 @@ type AgeRange struct{ Min, Max time.Duration }
 // Contains reports whether age is in the range.
 func (r AgeRange) Contains(age time.Duration) bool { return r.Min <= age && age < r.Max }
 
-// SpillTarget is one region that takes spilled requests.
+// SpillTarget is one region to which the source may spill over.
 type SpillTarget struct {
 	Region   RegionID
 	Endpoint Endpoint
@@ -267,7 +270,7 @@ type SpillTarget struct {
 	Status *ModelStatus `json:",omitempty"`
 	// RTT is the round-trip time from the source.
 	RTT Micros `json:",omitempty"`
-	// IsHelper means that the source may send requests there merely to make them faster, and that they may join its queue.
+	// IsHelper means that the source may send requests there merely to finish them sooner, and that they may wait in its queue.
 	IsHelper bool `json:"Helps,omitempty"`
 }
 
