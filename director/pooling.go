@@ -158,11 +158,11 @@ func (p *planner) keepClients(s *Service, f *flow, limits []microSlots) {
 		if !ok || !s.Supply[r].pooled || f.load[r] <= limits[r] {
 			continue
 		}
-		anchored := min(f.load[r], limits[r]+s.Supply[r].forwarded(f.slots[r]))
-		if anchored > limits[r] && len(usable)-1 > maxSpillTargets {
-			anchored = min(anchored, f.slots[r]+p.spareNear(r, usable, f))
+		sticky := min(f.load[r], limits[r]+s.Supply[r].forwarded(f.slots[r]))
+		if sticky > limits[r] && len(usable)-1 > maxSpillTargets {
+			sticky = min(sticky, f.slots[r]+p.spareNear(r, usable, f))
 		}
-		limits[r] = max(anchored, limits[r]+(f.load[r]-limits[r]).part(flooding))
+		limits[r] = max(sticky, limits[r]+(f.load[r]-limits[r]).part(flooding))
 	}
 }
 

@@ -211,7 +211,7 @@ func TestAgentTakesOutAZombie(t *testing.T) {
 	}
 	pods[1].Zombie("llama", tritontest.Failing)
 	rhumbtest.Eventually(t, testTimeout, func() bool { return taking() == 2 }, "the zombie is out")
-	if _, text := s.get(s.adminURL("/metrics")); !strings.Contains(text, `rhumb_probe_canaries_total{model="llama",pod="eu-west-1",observed="not-ready"}`) {
+	if _, text := s.get(s.adminURL("/metrics")); !strings.Contains(text, `rhumb_probe_canaries_total{model="llama",pod="eu-west-1",sight="not-ready"}`) {
 		t.Error("its canaries are not counted")
 	}
 	for _, p := range s.pool.Pods() {

@@ -108,7 +108,9 @@ func TestCopyQueuesInThePlaceOfItsArrival(t *testing.T) {
 		"even if a slot is just free": {1, "", s - time.Millisecond, 3 * s},
 	} {
 		virtualtime.Test(t, func(t *testing.T) {
-			g := newTunedSilentRig(t, []silence{{0, forever, false}, {0, s, false}}, func(o *options) { o.Admit.Poll = time.Hour })
+			g := newTunedSilentRig(t, []silence{{0, forever, false}, {0, s, false}}, func(o *options) {
+				o.Admit.Poll, o.OnFree = time.Hour, func(core.ModelName) {} // so the copy finds the slot before the queue does
+			})
 			g.change = func(req *core.Query) { req.From = c.from }
 			time.AfterFunc(9*s/10, func() { g.pauseProbes("a") })
 			var rival sync.WaitGroup

@@ -61,6 +61,8 @@ type options struct {
 	proxy.Options
 	Admit admit.Options
 	Spill place.Spiller
+	// OnFree, if set, replaces the signal with which the pool wakes the queue.
+	OnFree func(core.ModelName)
 }
 
 func defaultOptions() options {
@@ -69,6 +71,7 @@ func defaultOptions() options {
 
 func (o options) start(pools pool.Options) (*placement.Region, *proxy.Proxy) {
 	o.Admit.Now, o.Admit.Registry = o.Now, o.Registry
+	pools.OnFree = o.OnFree
 	o.Local = placement.New(placement.Options{ID: o.Region, Pool: pools, Queue: o.Admit})
 	o.Local.Places.Spill = o.Spill
 	return o.Local, proxy.New(o.Options)

@@ -25,10 +25,10 @@ const (
 
 	// Moving a conversation to another region loses its cache, which costs far more than forwarding a request. For each turn that
 	// relies on the caches, directors therefore leave turnWeight requests in the region, and its gateways forward any excess. The
-	// resulting [core.ModelStatus.StickyShare] changes in steps of anchorStep, so that chance does not move clients back and
+	// resulting [core.ModelStatus.StickyShare] changes in steps of stickyStep, so that chance does not move clients back and
 	// forth.
 	turnWeight = 5
-	anchorStep = 0.1
+	stickyStep = 0.1
 
 	// The counts of requests halve every countHalfLife. They are padded with priorRequests that can be forwarded, so that a few
 	// stuck requests or turns do not change the status.
@@ -86,14 +86,14 @@ func (t *Traffic) Describe(now time.Time, status *core.ModelStatus) {
 	stuckShare := t.stuck / (t.all + priorRequests)
 	t.isStuck = stuckShare > stuckAbove || t.isStuck && stuckShare >= stuckBelow
 	turnShare := t.turns / (t.all + priorRequests)
-	if steps := min(turnWeight*turnShare, 1-stuckShare) / anchorStep; math.Abs(steps-t.stickySteps) > 0.75 {
+	if steps := min(turnWeight*turnShare, 1-stuckShare) / stickyStep; math.Abs(steps-t.stickySteps) > 0.75 {
 		t.stickySteps = math.Round(steps)
 	}
 	if service := status.Residence.Duration(); service > 0 {
 		t.isFast = service < fastBelow || t.isFast && service < slowFrom
 	}
 	status.CanForward = !t.isStuck && !t.isFast
-	status.StickyShare = core.Permille(math.Round(t.stickySteps * anchorStep * float64(core.Whole)))
+	status.StickyShare = core.Permille(math.Round(t.stickySteps * stickyStep * float64(core.Whole)))
 	status.Conversing = t.networks.tags()
 }
 
