@@ -1,5 +1,5 @@
 // Package placement holds what one gateway knows about the places to which it can send a request. The agent and the drills
-// both construct a [Region], so a rule or a periodic step that is added here applies to both.
+// both construct a [Region], so both run the same rules. status.go has the periodic steps that depend on the fleet.
 //
 // The subpackages have the rules: place chooses a destination, admit queues a request until it has one, spill knows the
 // other regions, and retry decides what follows a failed attempt.

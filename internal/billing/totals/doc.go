@@ -9,6 +9,8 @@
 //
 // Sheets keep the costs as they were recorded, and how those came about (sections.go). Reports apply corrections of prices.
 //
+// A sheet sums records as rows of package usage ([usage.Row]), and sheet.go decides which of their columns are stored.
+//
 // Read run.go, sheet.go and store.go first. count.go and recover.go are an agent's side, and copy.go is a director's.
 // repricer.go applies corrections of prices to reports and budgets.
 package totals
