@@ -27,6 +27,10 @@ const (
 	// The displaced model may have to be loaded again.
 	displaceLoads = 2
 
+	// turnLoads is how long a model with waiting requests keeps a pod that another model waits for, as a multiple of the time
+	// that loading takes. Models that take turns then spend about a quarter of the pod's time on loading.
+	turnLoads = 3
+
 	// trialLoads is how long a model's only pod works before a second is tried, as a multiple of the time that loading takes.
 	trialLoads = 10
 )
@@ -319,7 +323,7 @@ func (b *backend) loadCost(now time.Time, warm int, o *Options) time.Duration {
 func (b *backend) awaitsTurn(now time.Time, other *backend) bool {
 	m := other.model
 	if other.loaded {
-		return m.traffic.isHeld(now) && now.Sub(b.pod.memory.changed) < displaceLoads*m.loading.loadTime()
+		return m.traffic.isHeld(now) && now.Sub(b.pod.memory.changed) < turnLoads*m.loading.loadTime()
 	}
 	since := m.loading.waitingSince
 	hasWaitedLonger := m.traffic.isHeld(now) && !since.IsZero() && since.Before(cmp.Or(b.model.loading.waitingSince, now))
