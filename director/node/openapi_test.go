@@ -153,7 +153,7 @@ type schemas struct {
 
 // releasedPrefixes has the prefixes of the schemas that a release has published under another name than their package's.
 // Generated clients use those names.
-var releasedPrefixes = map[string]string{"diagnostics": "Trouble", "overload": "Pressure", "requirements": "Uses"}
+var releasedPrefixes = map[string]string{"shadow": "Today", "diagnostics": "Trouble", "overload": "Pressure", "requirements": "Uses"}
 
 func newSchemas(t *testing.T) *schemas {
 	s := &schemas{named: jsonschema.Definitions{}, reflector: jsonschema.Reflector{
