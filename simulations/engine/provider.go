@@ -71,7 +71,8 @@ func (s *exchange) sendToProvider() bool {
 		first = providerFirstToken
 	}
 	s.after(first, func() {
-		s.startResponse()
+		s.started = true
+		s.caller.first()
 		s.after(whole-first, func() { s.end(served) })
 	})
 	return true

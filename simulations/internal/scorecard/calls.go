@@ -5,10 +5,9 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
-
-	"github.com/rhumb-lb/rhumb/simulations/engine/clock"
-	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
 )
+
+const bytesPerToken = 4
 
 // call is one request of a client, with its retries.
 type call struct {
@@ -98,16 +97,17 @@ func (w Workload) podCapacity(slots int) float64 {
 
 // podRate returns the calls per second that one pod completes of a backlog.
 func (w Workload) podRate(slots int, draw func(i int) call) float64 {
-	var virtual clock.Clock
-	server := gpu.NewServer(w.server(0, slots), &virtual)
+	r := &run{Workload: w}
+	p := r.newPod(slots)
 	var ends []time.Duration
 	counted := 300 + 3*slots
 	for i := range counted + 2*slots {
-		c := draw(i)
-		c.model = 0
-		server.Add(c.sequence(func() { ends = append(ends, virtual.Now()) }))
+		j := &job{call: draw(i), output: func() {}}
+		j.model = 0
+		j.done = func() { ends = append(ends, r.clock.Now()) }
+		p.add(j)
 	}
-	virtual.Run(math.MaxInt64)
+	r.clock.Run(math.MaxInt64)
 	return float64(counted) / (ends[slots+counted] - ends[slots]).Seconds()
 }
 
