@@ -51,7 +51,8 @@ TOOLEXEC := -toolexec='env GOGC=400 $(if $(shell command -v nice),nice)'
 
 # Outside CI, make test skips slow tests, runs fewer seeds and reuses passed results. Go's test cache does not notice RAPID_SEED.
 CI ?=
-TEST_MODE = $(if $(CI),-count=1,-short $(if $(filter-out 1,$(RAPID_SEED)),-count=1))
+# The scorecard takes about five minutes of CPU, which is too near to the default timeout while other packages run.
+TEST_MODE = $(if $(CI),-count=1 -timeout 20m,-short $(if $(filter-out 1,$(RAPID_SEED)),-count=1))
 
 # RESULTS is the absolute path of a new folder, in which make race and make test record their results for .ci/run.
 # If make race has run first, make test leaves out the tests that it has covered.

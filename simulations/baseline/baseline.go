@@ -1,6 +1,8 @@
 // Package baseline models other traffic directors as engine policies, following their
 // documentation or papers with the best reasonable settings. Each chooses its own regions and pods;
 // see [engine.Balancer] for what they still share with Rhumb.
+//
+// A [Direct] proxy shares nothing with Rhumb. The scorecard compares one region's gateways with those.
 package baseline
 
 import (

@@ -59,16 +59,23 @@ func newAgent(r *region, i int) *agent {
 	o.CacheOverflow = r.cacheOverflow
 	o.Infer = r.w.native()
 	r.setSelector(&o)
+	if r.w.tunePool != nil {
+		r.w.tunePool(&o)
+	}
 	queue := admit.DefaultOptions()
 	if !r.w.native() {
 		queue = r.w.rivalQueue()
 	}
 	queue.Now = r.w.clock.Time
 	queue.Rand = func(n time.Duration) time.Duration { return time.Duration(r.w.rng.Int64N(int64(n))) }
-	a.local = placement.New(placement.Options{ID: r.spec.Name, Pool: o, Queue: queue, Spill: &spill.Options{
-		Agent: a.id, Names: r.w.modelNames,
-		Snapshot: func() core.Snapshot { return a.view }, Trips: func() []core.Trip { return a.w.trips },
-	}})
+	local := placement.Options{ID: r.spec.Name, Pool: o, Queue: queue}
+	if !r.w.standalone {
+		local.Spill = &spill.Options{
+			Agent: a.id, Names: r.w.modelNames,
+			Snapshot: func() core.Snapshot { return a.view }, Trips: func() []core.Trip { return a.w.trips },
+		}
+	}
+	a.local = placement.New(local)
 	a.pool, a.queues, a.spill = a.local.Pool, a.local.Queue.Queues(), a.local.Spill
 	switch {
 	case !r.w.native():
@@ -120,15 +127,10 @@ func (a *agent) free(m core.ModelName) {
 func (a *agent) discover() {
 	var set []core.Pod
 	known := map[*pod]*prober{}
+	engines := map[core.PodID]string{}
 	for _, p := range a.region.pods {
-		model := core.PodModel{Name: p.model.Name, Slots: p.model.Slots}
-		if p.model.NextBatch {
-			model.Slots *= 2
-		}
-		if p.model.LearnSlots && a.w.native() {
-			model.Slots = 0
-		}
-		set = append(set, core.Pod{ID: p.id, HTTP: p.at, Models: []core.PodModel{model}, Terminating: p.deleted})
+		set = append(set, p.discovered())
+		engines[p.id] = p.spec.Engine
 		x := a.probers[p]
 		if x == nil {
 			x = &prober{agent: a, pod: p}
@@ -140,6 +142,7 @@ func (a *agent) discover() {
 	}
 	a.probers = known
 	a.pool.SetPods(a.w.clock.Time(), set)
+	a.pool.SetEngines(engines)
 	for _, p := range a.region.pods { // fixed order keeps the run deterministic
 		if x := known[p]; x.state == (probe.State{}) {
 			x.schedule(0)
@@ -213,7 +216,7 @@ const shareLatency = time.Millisecond
 
 // loadChanged schedules a load report, unless one is already due or the agent is alone.
 func (a *agent) loadChanged() {
-	if !a.reports.Changed && len(a.region.allAgents()) > 1 {
+	if !a.reports.Changed && len(a.region.allAgents()) > 1 && !a.w.isolated {
 		a.reports.Changed = true
 		a.scheduleReport()
 	}

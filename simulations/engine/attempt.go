@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -54,7 +55,7 @@ func (s *exchange) write() {
 		return
 	}
 	seq := &gpu.Sequence{
-		Prompt: s.work.prompt + s.delivered, Answer: max(1, s.work.answer-s.delivered), Begins: s.work.prefixes, Talk: s.work.conversation,
+		Model: s.req.Model, Prompt: s.work.prompt + s.delivered, Answer: max(1, s.work.answer-s.delivered), Begins: s.work.prefixes, Talk: s.work.conversation,
 	}
 	seq.First = func() {
 		if s.seq == seq {
@@ -64,6 +65,14 @@ func (s *exchange) write() {
 	seq.Done = func() {
 		if s.seq == seq {
 			s.finished()
+		}
+	}
+	if s.work.streams {
+		seq.Output = func() {
+			if s.seq == seq {
+				lease.Progress().Mark()
+				s.caller.notify(requestEvent{output: true})
+			}
 		}
 	}
 	s.seq = seq
@@ -94,14 +103,21 @@ func (s *exchange) sendFirstByte(from place.Place) {
 	s.dropCopy()
 	s.policy.Served(s.now(), from)
 	if !s.started {
-		s.started, s.req.LastResort = true, nil
-		s.caller.first()
+		s.req.LastResort = nil
+		s.startResponse()
 	}
+}
+
+// startResponse sends the first byte to the caller.
+func (s *exchange) startResponse() {
+	s.started, s.waited = true, s.now().Sub(s.begun)
+	s.caller.first()
 }
 
 // finished handles a complete response from the pod.
 func (s *exchange) finished() {
 	p, lease := s.pod, s.lease
+	lease.Progress().Mark()
 	s.release(core.EndServed)
 	s.agent.observe(p, core.SawServed)
 	s.sendFirstByte(place.Place{Pod: lease})
@@ -112,13 +128,24 @@ func (s *exchange) finished() {
 func (s *exchange) release(how core.End) {
 	out := core.Outcome{
 		End: how, Took: s.now().Sub(s.began), SawBytes: s.started, Prompt: s.work.prompt * bytesPerToken,
-		Answer: s.work.answer * bytesPerToken, Parts: s.work.streams,
+		Answer: s.pod.responseBytes(s.work.answer), Parts: s.work.streams,
+	}
+	if s.streaming {
+		out.TTFT = s.flowing.Sub(s.began)
 	}
 	if how == core.EndServed {
-		out.TTFT = out.Took // for streams, the pool already has the real TTFT
-		s.cached = s.seq.Cached
+		out.TTFT = cmp.Or(out.TTFT, out.Took)
+		s.caller.notify(requestEvent{cached: s.seq.Cached})
+		if !s.pod.spec.HidesCached {
+			s.cached = s.seq.Cached
+		}
 		out.PromptTokens, out.CachedTokens = s.cacheReport()
+		if out.PromptTokens > 0 && !s.pod.spec.NoText {
+			out.OutputTokens = s.work.answer
+		}
 	}
+	s.reportWork(&out)
+	s.setFairShare(0)
 	s.search.Ran(out.Took, s.started && s.seq != nil)
 	lease, p := s.lease, s.pod
 	if how.Resumable() && (s.seq != nil || how == core.EndFailed) {

@@ -7,6 +7,7 @@
 //
 // A request passes through load.go, client.go, resolver.go or connect.go, gateway.go, attempt.go and pod.go.
 // Health information passes through probe.go, agent.go, gossip.go and director.go.
+// A [Site] runs the same agents on pods and requests that its caller describes in Go.
 package engine
 
 import (
@@ -23,6 +24,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/override"
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
+	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine/clock"
 	"github.com/rhumb-lb/rhumb/simulations/engine/network"
@@ -36,12 +38,15 @@ type World struct {
 	// gossipOnly omits statuses from probe responses, so that directors receive them only by gossip. Tests
 	// use it to compare the simulated gossip with real gossip.
 	gossipOnly bool
+	// Only a site sets these; see [SiteOptions].
+	tunePool                         func(*pool.Options)
+	standalone, isolated, takesTurns bool
 
 	drill             *simulations.Drill
 	policy            Policy
 	router            Router   // the policy, if it implements Router
 	balancer          Balancer // the policy, if it implements Balancer
-	clock             clock.Clock
+	clock             *clock.Clock
 	rng               *rand.Rand
 	net               *network.Network
 	population        population
@@ -141,9 +146,9 @@ func (f *Files) newWorld(d *simulations.Drill, p Policy) (*World, error) {
 	w := &World{drill: d, policy: p, rng: rand.New(rand.NewPCG(d.Seed, 1)), providers: newProviders(d), byName: map[core.RegionID]*region{}}
 	// The fleet starts before the clients. A real director does not answer until every region has had time to
 	// report, because its first plan would send all clients to the first region that it hears from.
-	w.clock = clock.StartingAt(-heartbeat.SyncGrace)
+	w.clock = new(clock.StartingAt(-heartbeat.SyncGrace))
 	w.balancer, _ = p.(Balancer)
-	w.firstByteTimeouts = clock.NewLine(&w.clock, d.Clients.SDK.First, onFirstByteTimeout)
+	w.firstByteTimeouts = clock.NewLine(w.clock, d.Clients.SDK.First, onFirstByteTimeout)
 	var err error
 	if w.population, err = newPopulation(d, rand.New(rand.NewPCG(d.Seed, populationStream))); err != nil {
 		return nil, err

@@ -21,16 +21,16 @@ type copyHistory struct {
 	ran    time.Duration
 }
 
-// reviewRequests applies evict.Decide to the agent's requests on a pod that is under suspicion.
-func (a *agent) reviewRequests(p *pod) {
+// reviewRequests applies evict.Decide to the agent's requests for a model on a pod that is under suspicion.
+func (a *agent) reviewRequests(p *pod, m core.ModelName) {
 	now := a.w.clock.Time()
-	a.earnCopies(p)
-	i := slices.IndexFunc(p.exchanges, func(s *exchange) bool { return s.agent == a })
+	a.earnCopies(p, m)
+	i := slices.IndexFunc(p.exchanges, func(s *exchange) bool { return s.agent == a && s.req.Model == m })
 	if i < 0 || p.exchanges[i].lease.Condition(now).Health == evict.Working {
 		return
 	}
 	for _, s := range slices.Clone(p.exchanges) {
-		if s.agent != a || s.pod != p {
+		if s.agent != a || s.pod != p || s.req.Model != m {
 			continue
 		}
 		silence := now.Sub(s.lastHeard())
@@ -43,15 +43,15 @@ func (a *agent) reviewRequests(p *pod) {
 }
 
 // earnCopies credits the budget with the pod's work for the agent since the last review.
-func (a *agent) earnCopies(p *pod) {
+func (a *agent) earnCopies(p *pod, m core.ModelName) {
 	var work time.Duration
 	for _, s := range p.exchanges {
-		if s.agent == a {
+		if s.agent == a && s.req.Model == m {
 			work += pool.CanariesEvery
 		}
 	}
 	if work > 0 {
-		a.local.Copies.Earn(p.exchanges[0].req.Model, work)
+		a.local.Copies.Earn(m, work)
 	}
 }
 
@@ -66,7 +66,7 @@ func (s *exchange) lastHeard() time.Time {
 // describe describes a request that runs on p, in this region or another.
 func (s *exchange) describe(p *pod, silence time.Duration) evict.Request {
 	r := evict.Request{
-		Mobility: evict.Unique, Silence: silence, EveryToken: p.model.Withholds == 0,
+		Mobility: evict.Unique, Silence: silence, EveryToken: p.sendsEveryToken(),
 		Hold: s.hold - s.now().Sub(s.began),
 	}
 	past := s.agent.copied[s]
@@ -195,6 +195,7 @@ func (s *exchange) queueCopy(why evict.Reason) {
 		}
 		return admit.Done
 	}
+	c.setFairShare(1)
 	ticket, err := a.queues.Offer(s.now(), c.search.QueuedCopy(a.local.QueueLimits().LongestWait), s.begun, try, func(_ time.Time, err error) {
 		c.ticket = nil
 		a.w.clock.After(0, func() { c.dispatchCopy(err) }) // do not re-enter the queue from its callback
@@ -246,6 +247,9 @@ func (s *exchange) detachCopy(won bool) {
 // dropCopy cancels the request's copy, if it has one. Its copies were needless if its own attempt still runs.
 func (s *exchange) dropCopy() {
 	if c := s.copy; c != nil {
+		if notify := s.agent.w.observer.CopyCanceled; notify != nil && s.pod != nil && c.seq != nil {
+			notify(s.pod.id, c.pod.gpu.Made(c.seq))
+		}
 		s.detachCopy(false)
 		c.cancel()
 	}
@@ -276,8 +280,7 @@ func (c copyCaller) first() {
 		s.caller.notify(requestEvent{resumed: true})
 		return
 	}
-	s.started = true
-	s.caller.first()
+	s.startResponse()
 }
 
 func (c copyCaller) ended(how outcome) {

@@ -45,6 +45,10 @@ type requestEvent struct {
 	moved   bool // spilled over to the region whose index is in the next field
 	region  int
 	harm    *Harm // sent to a faulty pod
+	output  bool  // a pod has streamed some tokens; see [gpu.Sequence.Output]
+	cached  int   // a pod has finished the request, and had so many prompt tokens cached
+	// retryAfter is the delay that the queue has named in its refusal.
+	retryAfter time.Duration
 	// provider is the hosted provider to which the request was sent, or nil.
 	provider *simulations.Provider
 }
@@ -76,6 +80,11 @@ type exchange struct {
 	streaming  bool      // the pod has sent its first token
 	made       int       // tokens when markProgress last looked
 
+	places  int           // see setFairShare
+	offered time.Time     // when it last joined the queue
+	queued  time.Duration // spent in the queue
+	waited  time.Duration // until the first byte was sent to the caller
+
 	hold   time.Duration // see watchdog.Holds
 	copy   *exchange     // runs beside the current attempt; it becomes remote when it delivers
 	copied bool          // see evict.First
@@ -83,7 +92,7 @@ type exchange struct {
 	demandsCopy bool
 
 	started   bool // the first byte was sent to the caller
-	cached    int  // prompt tokens that the pod which finished the request had cached
+	cached    int  // prompt tokens that the pod which finished the request has reported as cached
 	delivered int  // output tokens delivered by earlier attempts
 }
 
@@ -91,11 +100,13 @@ type exchange struct {
 type work struct {
 	prompt, answer int // tokens
 	streams        bool
-	invalid        bool         // every pod answers with an error
-	fatal          bool         // every pod dies after its first token
-	killed         bool         // a pod of the region that it comes from has died with it
-	prefixes       []gpu.Prefix // prompt prefixes shared with other requests
-	conversation   uint64       // conversation ID, or 0
+	invalid        bool          // every pod answers with an error
+	fatal          bool          // every pod dies after its first token
+	killed         bool          // a pod of the region that it comes from has died with it
+	prefixes       []gpu.Prefix  // prompt prefixes shared with other requests
+	conversation   uint64        // conversation ID, or 0
+	timeout        time.Duration // that the client states, or 0
+	ownText        uint64        // names the rest of a prompt outside a conversation, or is 0
 }
 
 // bytesPerToken converts tokens to the bytes that gateways count.
@@ -201,7 +212,9 @@ func (s *exchange) cancel() {
 	}
 	if s.ticket != nil {
 		_ = s.agent.queues.Withdraw(s.now(), s.ticket, admit.Late)
+		s.leaveQueue()
 	}
+	s.reportWait(true)
 	s.abandon(core.EndClientGone)
 	s.close()
 }
@@ -230,6 +243,7 @@ func (s *exchange) end(how outcome) {
 		if how != served {
 			s.search.End(s.now())
 		}
+		s.reportWait(false)
 		s.close()
 		s.caller.ended(how)
 	}
@@ -238,6 +252,7 @@ func (s *exchange) end(how outcome) {
 func (s *exchange) close() {
 	a := s.agent
 	s.over, s.ticket = true, nil
+	s.setFairShare(0)
 	s.conclude()
 	s.dropCopy()
 	s.leaveProvider()
@@ -250,6 +265,7 @@ func (s *exchange) close() {
 
 // send starts an attempt at a destination that has been claimed.
 func (s *exchange) send(to place.Place) {
+	s.setFairShare(1)
 	if to.Pod != nil {
 		s.start(to.Pod)
 	} else {

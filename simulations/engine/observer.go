@@ -32,6 +32,10 @@ type Observer struct {
 	Harmed func(Harm)
 	// Repeated is called when a gateway's budget allows a retry.
 	Repeated func(Repeat)
+	// HeldForCache is called when a long prompt's wait for room in a cache ends.
+	HeldForCache func(waited time.Duration)
+	// CopyCanceled is called when a copy that has generated some tokens is canceled while its original still runs on a pod.
+	CopyCanceled func(original core.PodID, tokens int)
 	// Spilled is called when a spillover lease is granted. The returned function is called when
 	// the lease is released.
 	Spilled func(Spill) (ended func())

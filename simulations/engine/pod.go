@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
 )
@@ -22,14 +23,35 @@ const (
 	terminating // finishes its requests and refuses new connections
 )
 
-// pod is one Triton server.
+// PodSpec describes a pod to the agents.
+type PodSpec struct {
+	ID  core.PodID
+	GPU gpu.Scheduler
+	// Slots is the pod's size in the agents' configuration. With 0, they have to learn it.
+	Slots int
+	// Engine names the engine behind the pod's OpenAI port. A drill's pods have only Triton's own port.
+	Engine string
+	// Facts returns what an agent reads from the pod about a model. It is nil if the pod exports nothing.
+	Facts func(core.ModelName) core.Facts
+	// Loaded returns the model in memory. Only an engine that loads models on demand needs it.
+	Loaded func() core.ModelName
+	// NoText means that its models generate no text, so that responses count no tokens and a canary shows nothing.
+	NoText bool
+	// HidesCached means that its responses do not count cached tokens.
+	HidesCached bool
+}
+
+// pod is one inference server.
 type pod struct {
 	region    *region
 	id        core.PodID
 	at        netip.AddrPort
-	model     *simulations.Model
+	spec      PodSpec
+	engine    engine.Engine
+	serves    []core.ModelName
+	model     *simulations.Model // a site's pod has only its slots here
 	kind      gpu.Kind
-	gpu       *gpu.Pod
+	gpu       gpu.Scheduler
 	state     podState
 	fails     float64     // fraction of requests that fail
 	exchanges []*exchange // active requests
@@ -42,16 +64,58 @@ type pod struct {
 	canaries  int           // sent within their timeout
 }
 
+// newPod adds a pod of a drill's model.
 func (r *region) newPod(m *simulations.Model, kind gpu.Kind) *pod {
+	spec := PodSpec{ID: core.PodID(fmt.Sprintf("%s-%s-%d", r.spec.Name, m.Name, r.made)), GPU: gpu.New(kind, m.Slots, r.w.clock), Slots: m.Slots}
+	if m.NextBatch {
+		spec.Slots *= 2
+	}
+	if m.LearnSlots && r.w.native() {
+		spec.Slots = 0
+	}
+	p := r.addPod(spec, m, []core.ModelName{m.Name})
+	p.kind = kind
+	if !m.NoMetrics && !m.NextBatch {
+		p.spec.Facts = p.gauges
+	}
+	return p
+}
+
+func (r *region) addPod(spec PodSpec, m *simulations.Model, serves []core.ModelName) *pod {
 	i := r.made
 	r.made++
 	p := &pod{
-		region: r, id: core.PodID(fmt.Sprintf("%s-%s-%d", r.spec.Name, m.Name, i)), model: m, kind: kind,
-		at:  netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, byte(i >> 16), byte(i >> 8), byte(i)}), 8000),
-		gpu: gpu.New(kind, m.Slots, &r.w.clock), state: loading,
+		region: r, id: spec.ID, spec: spec, engine: engine.Named(spec.Engine), serves: serves, model: m, gpu: spec.GPU, state: loading,
+		at: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, byte(i >> 16), byte(i >> 8), byte(i)}), 8000),
 	}
 	r.pods = append(r.pods, p)
 	return p
+}
+
+// discovered returns the pod as discovery lists it.
+func (p *pod) discovered() core.Pod {
+	out := core.Pod{ID: p.id, HTTP: p.at, Terminating: p.deleted}
+	if p.spec.Engine != "" {
+		out.HTTP, out.OpenAI = netip.AddrPort{}, p.at
+	}
+	for _, m := range p.serves {
+		out.Models = append(out.Models, core.PodModel{Name: m, Slots: p.spec.Slots})
+	}
+	return out
+}
+
+// responseBytes returns the size of a response with so many tokens. p may be nil.
+func (p *pod) responseBytes(tokens int) int {
+	const openAIEnvelope = 300
+	if p != nil && p.spec.Engine != "" {
+		return openAIEnvelope + tokens*bytesPerToken
+	}
+	return tokens * bytesPerToken
+}
+
+// sendsEveryToken reports whether a stream that is silent has stopped.
+func (p *pod) sendsEveryToken() bool {
+	return p.model.Withholds == 0 && (p.spec.Engine == "" || p.engine.SendsEveryToken)
 }
 
 // setState changes the pod's state. Agents find out at their next probe.
@@ -124,7 +188,7 @@ func (p *pod) updateGPU() { p.gpu.Hang(p.halted()) }
 
 // loadOnDemand makes a pod's first request wait for the model, if it has a cold start.
 func (p *pod) loadOnDemand() {
-	if clock := &p.region.w.clock; p.model.ColdStart > 0 && p.warmAt == 0 {
+	if clock := p.region.w.clock; p.model.ColdStart > 0 && p.warmAt == 0 {
 		p.warmAt = clock.Now() + p.model.ColdStart
 		p.updateGPU()
 		clock.At(p.warmAt, p.updateGPU)

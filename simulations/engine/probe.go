@@ -29,7 +29,7 @@ func (a *agent) wakeProber(p *pod) {
 
 // schedule sets the next probe after a delay, unless an earlier one is pending.
 func (x *prober) schedule(after time.Duration) {
-	c := &x.agent.w.clock
+	c := x.agent.w.clock
 	at := c.Now() + max(after, 1)
 	if x.nextAt != 0 && x.nextAt <= at {
 		return
@@ -44,7 +44,7 @@ func (x *prober) schedule(after time.Duration) {
 }
 
 func (x *prober) probe() {
-	c := &x.agent.w.clock
+	c := x.agent.w.clock
 	x.probed, x.busy = c.Time(), true
 	observed, took := x.pod.probeResult(probe.ReachTimeout)
 	c.After(took, func() {
@@ -52,7 +52,7 @@ func (x *prober) probe() {
 		if x.ended || x.agent.ended {
 			return
 		}
-		x.step(core.Observation{Pod: x.pod.id, Model: x.pod.model.Name, Kind: observed, Took: took})
+		x.step(core.Observation{Pod: x.pod.id, Kind: observed, Took: took})
 		if !x.settled() {
 			x.scheduleNext()
 		}
@@ -75,13 +75,17 @@ func (x *prober) step(obs core.Observation) {
 	before := x.state
 	x.state = probe.DefaultPolicy().Step(x.state, obs, now)
 	if checks := x.state.Checks(); checks != before.Checks() {
-		x.agent.pool.SetChecks(now, x.pod.id, x.pod.model.Name, checks)
+		for _, m := range x.pod.serves {
+			x.agent.pool.SetChecks(now, x.pod.id, m, checks)
+		}
 	}
 	if x.state.Pod() == core.PodGone && before.Pod() != core.PodGone {
 		x.agent.holdCauses(x.pod)
 	}
 	if s := x.state.Suspect(); s != before.Suspect() {
-		x.agent.pool.SetSuspect(x.pod.id, x.pod.model.Name, s)
+		for _, m := range x.pod.serves {
+			x.agent.pool.SetSuspect(x.pod.id, m, s)
+		}
 	}
 }
 
@@ -91,7 +95,7 @@ func (a *agent) observe(p *pod, observed core.ObservationKind) {
 	if x == nil {
 		return
 	}
-	x.step(core.Observation{Pod: p.id, Model: p.model.Name, Kind: observed})
+	x.step(core.Observation{Pod: p.id, Kind: observed})
 	if observed != core.SawServed && !x.busy {
 		x.scheduleNext()
 	}

@@ -71,8 +71,7 @@ func (s *exchange) sendToProvider() bool {
 		first = providerFirstToken
 	}
 	s.after(first, func() {
-		s.started = true
-		s.caller.first()
+		s.startResponse()
 		s.after(whole-first, func() { s.end(served) })
 	})
 	return true

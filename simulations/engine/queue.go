@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"errors"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/core"
@@ -22,6 +23,9 @@ func (s *exchange) acquire() {
 	}
 	s.agent.loadChanged()
 	s.wait(s.entry(core.ForCache), s.search.TryRoom, func(err error) {
+		if notify := s.agent.w.observer.HeldForCache; notify != nil {
+			notify(s.now().Sub(s.offered))
+		}
 		if to, _ := s.search.Found(); err != nil || !to.None() || s.search.Resorted() {
 			s.dispatch(err)
 			return
@@ -31,6 +35,7 @@ func (s *exchange) acquire() {
 }
 
 func (s *exchange) awaitSlot() {
+	s.setFairShare(1)
 	entry := s.entry(core.ForSlot)
 	if s.search.SkipsQueue() && s.search.Try(s.now(), admit.QueueState{}) == admit.Done {
 		s.dispatch(nil)
@@ -42,7 +47,7 @@ func (s *exchange) awaitSlot() {
 // entry returns the request as the queue for a resource sees it.
 func (s *exchange) entry(resource core.Resource) admit.Entry {
 	entry := s.search.Queued(s.now(), s.agent.local.QueueLimits().WaitLimit(s.req.Request))
-	entry.Awaits = resource
+	entry.Awaits, entry.Timeout = resource, s.work.timeout
 	return entry
 }
 
@@ -50,8 +55,9 @@ func (s *exchange) entry(resource core.Resource) admit.Entry {
 func (s *exchange) wait(entry admit.Entry, try admit.Try, then func(error)) {
 	now, a, resource := s.now(), s.agent, entry.Awaits
 	queue, poll := a.queues, a.local.QueueLimits().PollEvery(resource)
+	s.offered = now
 	ticket, err := queue.Offer(now, entry, s.begun.Add(-s.turn.age), try, func(_ time.Time, err error) {
-		s.ticket = nil
+		s.leaveQueue()
 		s.after(0, func() { then(err) }) // do not re-enter the queue from its callback
 	})
 	if ticket == nil {
@@ -75,10 +81,16 @@ func (s *exchange) withdrawWhenDue(ticket *admit.Ticket, then func(error)) {
 		case ticket.Extend(s.now()):
 			s.withdrawWhenDue(ticket, then)
 		default:
-			s.ticket = nil
+			s.leaveQueue()
 			then(s.agent.queues.Withdraw(s.now(), ticket, admit.Late))
 		}
 	})
+}
+
+// leaveQueue records the end of a wait.
+func (s *exchange) leaveQueue() {
+	s.ticket = nil
+	s.queued += s.now().Sub(s.offered)
 }
 
 // dispatch sends the request to the destination found, or rejects it if there is none.
@@ -88,6 +100,10 @@ func (s *exchange) dispatch(err error) {
 		s.send(to)
 		return
 	}
+	if refusal, ok := errors.AsType[*admit.RefusedError](err); ok && !s.isCopy() {
+		s.caller.notify(requestEvent{retryAfter: refusal.RetryAfter})
+	}
+	s.setFairShare(0)
 	s.turn.over = s.turn.granted && err != nil
 	s.reject()
 }

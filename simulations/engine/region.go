@@ -61,14 +61,18 @@ func (r *region) begin() error {
 			r.newPod(&r.spec.Models[i], kind).state = up
 		}
 	}
+	r.startAgents()
+	r.autoscale()
+	return nil
+}
+
+func (r *region) startAgents() {
 	for i := range r.spec.Agents {
 		r.agents = append(r.agents, newAgent(r, i))
 	}
 	for _, a := range r.agents {
 		a.start()
 	}
-	r.autoscale()
-	return nil
 }
 
 // autoscale runs a HorizontalPodAutoscaler per model on the agents' metrics. Pods that

@@ -28,6 +28,7 @@ func (s *exchange) result(stage retry.Stage, cause retry.Cause) retry.Result {
 
 // decide carries out the policy's decision about an attempt that has failed.
 func (s *exchange) decide(r retry.Result, fate retry.Fate) {
+	s.setFairShare(0)
 	f := retry.Facts{Rerun: rerunOf(&s.policy), Fate: fate, Replayable: s.policy.Tries.Replays > 0, Whole: true, Held: s.hold == watchdog.Forever}
 	if s.started {
 		f.Stream = retry.Continuing

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"math"
 	"time"
 
@@ -32,18 +33,28 @@ func (a *agent) wantGauges(id core.PodID) {
 }
 
 func (a *agent) scrapePod(p *pod) {
-	if p.state != up || p.model.NoMetrics || p.model.NextBatch {
+	if p.state != up || p.spec.Facts == nil {
 		return
 	}
 	now := a.w.clock.Time()
+	if p.engine.LoadsOnDemand {
+		a.pool.SetLoadedModels(now, p.id, []core.ModelName{p.spec.Loaded()})
+	}
+	for _, m := range p.serves {
+		a.pool.SetFacts(now, p.id, m, p.spec.Facts(m))
+	}
+}
+
+// gauges returns the metrics of a drill's pod.
+func (p *pod) gauges(core.ModelName) core.Facts {
 	running, waiting, kv := p.gpu.Gauges()
 	if running > 0 && !p.halted() {
 		p.counter++
 	}
-	a.pool.SetFacts(now, p.id, p.model.Name, core.Facts{
-		Active: running, Waiting: waiting, KV: core.Permille(kv * float64(core.Whole)), Generated: p.counter, At: now,
+	return core.Facts{
+		Active: running, Waiting: waiting, KV: core.Permille(kv * float64(core.Whole)), Generated: p.counter, At: p.region.w.clock.Time(),
 		CacheTokens: p.cacheTokens(),
-	})
+	}
 }
 
 // cacheTokens returns the size of the cache that the pod reports, or 0 if its memory is unlimited.
@@ -73,7 +84,7 @@ func (s *exchange) cacheReport() (prompt, cached int) {
 
 // blocks returns the hashes that the gateway would compute for cache-aware balancing, one per block of the
 // prompt. Simulated prompts have no text, so a block is identified by its position and by the name of the
-// prefix in which it ends. Blocks that no other request can share are left out.
+// prefix in which it ends. Blocks that no other request can share are left out, unless their text has a name.
 func (k *work) blocks() []uint64 {
 	var out []uint64
 	for shared := k.prefixes; ; {
@@ -81,7 +92,7 @@ func (k *work) blocks() []uint64 {
 		for len(shared) > 0 && shared[0].Tokens*bytesPerToken < end {
 			shared = shared[1:]
 		}
-		name := k.conversation
+		name := cmp.Or(k.conversation, k.ownText)
 		if len(shared) > 0 {
 			name = shared[0].Name
 		} else if name == 0 {

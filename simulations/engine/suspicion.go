@@ -19,7 +19,9 @@ func (a *agent) checkSuspicions() {
 		a.sendCanary(c)
 	}
 	for _, p := range a.region.pods {
-		a.reviewRequests(p)
+		for _, m := range p.serves {
+			a.reviewRequests(p, m)
+		}
 	}
 }
 
@@ -93,10 +95,12 @@ func (a *agent) sendCanary(c pool.Canary) {
 	switch {
 	case p == nil || p.state != up && p.state != hung:
 		report(core.SawRefused)
+	case a.skipsCanary(p, c):
+		report(0)
 	case a.w.net.Chance(p.fails):
 		a.w.clock.After(errorLatency, func() { report(core.SawNotReady) })
 	default:
-		seq := &gpu.Sequence{Prompt: canaryPrompt, Answer: 1, First: func() {}, Done: func() { report(core.SawReady) }}
+		seq := &gpu.Sequence{Model: c.Model, Prompt: canaryPrompt, Answer: 1, First: func() {}, Done: func() { report(core.SawReady) }}
 		p.canaries++
 		p.gpu.Add(seq)
 		a.w.clock.After(pool.CanaryTimeout, func() {
@@ -107,4 +111,10 @@ func (a *agent) sendCanary(c pool.Canary) {
 			report(core.SawTimeout)
 		})
 	}
+}
+
+// skipsCanary reports whether a canary would show nothing, or could interrupt a request.
+func (a *agent) skipsCanary(p *pod, c pool.Canary) bool {
+	isBusy := slices.ContainsFunc(p.exchanges, func(s *exchange) bool { return s.agent == a })
+	return p.spec.NoText || p.engine.LoadsOnDemand && !c.AfterErrors() || p.engine.MayBeInterrupted() && isBusy
 }

@@ -1,6 +1,10 @@
-// Package gpu models a Triton pod with continuous batching. Prompts are prefilled one at a time and
-// responses are decoded concurrently. Tokens are modelled as a continuous quantity, so a request costs only
-// a few simulation events regardless of its length.
+// Package gpu has two models of a pod, behind the interface [Scheduler].
+//
+// [Pod] is a Triton pod with continuous batching, and is cheap enough for whole fleets. Prompts are prefilled one at a
+// time and responses are decoded concurrently. Tokens are modelled as a continuous quantity, so a request costs only a few
+// simulation events regardless of its length.
+//
+// [Server] simulates each step of several kinds of engine.
 package gpu
 
 import (
@@ -90,25 +94,6 @@ func (k Kind) Residence(prompt, answer, batch float64) time.Duration {
 	alone := read/prefillOverlap + answer*token/(1-busy*(1-decodeOverlap))
 	// Prefill is serial, so the batch's total prefill time is a lower bound.
 	return time.Duration(max(alone, batch*read/prefillOverlap) * float64(time.Second))
-}
-
-// Sequence is one request on a pod.
-type Sequence struct {
-	Prompt, Answer int // token counts; Answer is at least 1
-	// Begins lists the prompt's shared prefixes, shortest first. Cached prefixes skip prefill.
-	Begins []Prefix
-	// Talk is the conversation ID under which the prompt and response are cached, or 0.
-	Talk uint64
-	// First and Done are called at the first token and after the last.
-	First, Done func()
-	// Cached is set by the pod to the number of prompt tokens that it found in its cache.
-	Cached int
-
-	made     int     // tokens generated before the last preemption
-	unread   float64 // prompt tokens left to prefill
-	end      float64 // value of Pod.count at the last token
-	order    uint64  // position in the order of arrival
-	decoding bool
 }
 
 // Clock is the event scheduler that a pod runs on.

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 )
@@ -29,23 +28,16 @@ func sixteenPods(load float64, lasts time.Duration) trial {
 	return trial{pods: 16, slots: 8, gateways: 1, load: load, lasts: lasts}
 }
 
-func (c trial) run(t *testing.T, algorithm string, seed uint64) *run {
+func (c trial) run(algorithm string, seed uint64) *run {
 	r := newRun(Workload{
 		Seed: seed, Engine: Continuous, Tells: TellsNothing, Cache: NoCache, Slots: slices.Repeat([]int{c.slots}, c.pods), KVPerSlot: 4000,
 		Step: 100 * time.Millisecond, Distance: time.Millisecond, Models: 1, Event: NoEvent, Gateways: c.gateways,
 		Sizes: HeavyTailed, Tokens: 50, Streamed: 1, Arrivals: Random, Load: c.load, Lasts: c.lasts, Clients: OneKey,
 	})
 	for _, p := range r.pods[c.pods-c.slow:] {
-		p.slowdown = 16
+		p.Slow(16)
 	}
-	r.tune = append(r.tune, func(o *pool.Options) {
-		selector, err := balance.ByName(algorithm, rand.New(rand.NewPCG(o.Seed, 0)))
-		if err != nil {
-			t.Fatal(err)
-		}
-		o.Selector = func(core.ModelName) balance.Selector { return selector }
-		o.Prefixes = nil // the pods cache nothing
-	})
+	r.options.Balance = algorithm
 	rng := rand.New(rand.NewPCG(seed, 3))
 	s := r.script(rng, r.capacity())
 	for i := range s.calls {
@@ -79,7 +71,7 @@ func (c trial) measure(t *testing.T, algorithm string) tail {
 				c.prepare(r, s)
 			}
 		}
-		r := warm.run(t, algorithm, 1+seed)
+		r := warm.run(algorithm, 1+seed)
 		slow += r.slowJobs()
 		for _, o := range r.outcomes {
 			switch {
@@ -101,8 +93,8 @@ func (c trial) measure(t *testing.T, algorithm string) tail {
 
 func (r *run) slowJobs() (n int) {
 	for _, p := range r.pods {
-		if p.slowdown > 1 {
-			n += p.jobs
+		if p.Slowdown() > 1 {
+			n += p.Counters().Received
 		}
 	}
 	return n
@@ -111,7 +103,7 @@ func (r *run) slowJobs() (n int) {
 // overfill returns the sum of the most requests that each pod has had beyond its slots.
 func (r *run) overfill() (n int) {
 	for _, p := range r.pods {
-		n += max(0, p.peak-p.slots)
+		n += max(0, p.Counters().Peak-p.slots)
 	}
 	return n
 }
@@ -137,7 +129,7 @@ func TestAlgorithmsWithSlowPods(t *testing.T) {
 			}
 			t.Log("without outlier detection:")
 			c.prepare = func(r *run, _ *script) {
-				r.tune = append(r.tune, func(o *pool.Options) { o.PassOver, o.Outlier.Errors = 0, 0 })
+				r.options.TunePool = func(o *pool.Options) { o.PassOver, o.Outlier.Errors = 0, 0 }
 			}
 			if blind := c.measure(t, "round-robin"); blind.p999 < got.p999*3/2 {
 				t.Error("the slow pods do not dominate that tail, so the trial shows nothing")
@@ -152,7 +144,7 @@ func TestAlgorithmsWithEqualPods(t *testing.T) {
 		if got := c.measure(t, algorithm); got.p50 > 500*time.Millisecond || got.p999 > time.Hour {
 			t.Errorf("%s: want a median of at most 0.5 s, and no failures", algorithm)
 		}
-		if n := c.run(t, algorithm, 1).overfill(); n > 0 {
+		if n := c.run(algorithm, 1).overfill(); n > 0 {
 			t.Errorf("%s: %d requests beyond the slots", algorithm, n)
 		}
 	}
@@ -162,7 +154,7 @@ func TestAlgorithmsAreDeterministic(t *testing.T) {
 	c := sixteenPods(0.8, time.Minute)
 	c.slow = 2
 	for _, algorithm := range balance.Names() {
-		if !reflect.DeepEqual(c.run(t, algorithm, 3).outcomes, c.run(t, algorithm, 3).outcomes) {
+		if !reflect.DeepEqual(c.run(algorithm, 3).outcomes, c.run(algorithm, 3).outcomes) {
 			t.Errorf("%s: two runs of one seed differ", algorithm)
 		}
 	}
@@ -185,10 +177,10 @@ func TestFirstReadyPodIsNotOverloaded(t *testing.T) {
 		}
 	}}
 	for _, algorithm := range balance.Names() {
-		r := c.run(t, algorithm, 1)
+		r := c.run(algorithm, 1)
 		for _, p := range r.pods {
-			if p.peak == 0 || p.peak > p.slots {
-				t.Errorf("%s: pod %s had up to %d requests on %d slots", algorithm, p.id, p.peak, p.slots)
+			if p.Counters().Peak == 0 || p.Counters().Peak > p.slots {
+				t.Errorf("%s: pod %s had up to %d requests on %d slots", algorithm, p.id, p.Counters().Peak, p.slots)
 			}
 		}
 		if slices.ContainsFunc(r.outcomes, func(o outcome) bool { return o.failed && o.at > allReady }) {
@@ -208,10 +200,10 @@ func TestBurstAtTwoGateways(t *testing.T) {
 			}
 			r.clock.At(at+within+2*r.Distance, func() {
 				for _, p := range r.pods {
-					loads = append(loads, p.load())
+					loads = append(loads, p.Load())
 				}
 			})
-		}}.run(t, defaultAlgorithm, seed)
+		}}.run(defaultAlgorithm, seed)
 		sum := 0
 		for _, n := range loads {
 			sum += n
@@ -225,9 +217,9 @@ func TestBurstAtTwoGateways(t *testing.T) {
 func TestLoadReportsKeepGatewaysOffFullPods(t *testing.T) {
 	overfill := func(isolated bool) (n int) {
 		c := sixteenPods(0.96, 4*time.Minute)
-		c.gateways, c.prepare = 2, func(r *run, _ *script) { r.isolated = isolated }
+		c.gateways, c.prepare = 2, func(r *run, _ *script) { r.options.Isolated = isolated }
 		for seed := range uint64(4) {
-			n += c.run(t, defaultAlgorithm, seed).overfill()
+			n += c.run(defaultAlgorithm, seed).overfill()
 		}
 		return n
 	}

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/agent/scale"
 	"github.com/rhumb-lb/rhumb/simulations/engine/hpa"
 )
 
@@ -15,10 +14,8 @@ const scaleTarget = 0.7
 
 // demand returns the sum of the gateways' rhumb_scale_demand_pods.
 func (r *run) demand() (pods float64) {
-	for _, g := range r.gateways {
-		now := r.clock.Time()
-		traffic := scale.Traffic{Refused: g.queues.Refused(now), PodSize: g.pool.PodSize, ContextPods: g.pool.ConversationPods}
-		pods += scale.NewFacts(now, true, g.pool.Models(now, g.queues.Waiting()), traffic).Models[0].PodsOrFirst()
+	for i := range r.Gateways {
+		pods += r.site.ScaleFacts(i).Models[0].PodsOrFirst()
 	}
 	return pods
 }
@@ -121,7 +118,7 @@ func TestDemandOfBusyPods(t *testing.T) {
 		r.start(script{calls: slices.Repeat([]call{{prompt: 10, tokens: 150}}, 10*c.calls), workers: c.calls}, NoEvent)
 		r.pass(14 * time.Second)
 		if pods := int(math.Ceil(r.demand() / scaleTarget)); pods < c.least || pods > c.most {
-			t.Errorf("%s: the autoscaler wants %d pods, not %d to %d: %+v", name, pods, c.least, c.most, r.gateways[0].pool.Pods())
+			t.Errorf("%s: the autoscaler wants %d pods, not %d to %d: %+v", name, pods, c.least, c.most, r.site.Pool(0).Pods())
 		}
 	}
 }

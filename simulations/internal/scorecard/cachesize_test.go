@@ -29,7 +29,7 @@ func (c Crowd) watchSize(overflow conversations.Overflow) sizeHistory {
 	h := sizeHistory{least: math.Inf(1)}
 	var last float64
 	r.repeat(5*time.Second, func() {
-		status := r.gateways[0].pool.Models(r.clock.Time(), nil)[0]
+		status := r.site.Pool(0).Models(r.clock.Time(), nil)[0]
 		size := float64(status.CacheTokens) / truth
 		h.mostProven = max(h.mostProven, float64(peaks.ProvenCache(&status))/truth)
 		if r.clock.Now() >= crowdWarmUp {

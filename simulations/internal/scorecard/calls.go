@@ -5,9 +5,10 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
-)
 
-const bytesPerToken = 4
+	"github.com/rhumb-lb/rhumb/simulations/engine/clock"
+	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
+)
 
 // call is one request of a client, with its retries.
 type call struct {
@@ -97,17 +98,16 @@ func (w Workload) podCapacity(slots int) float64 {
 
 // podRate returns the calls per second that one pod completes of a backlog.
 func (w Workload) podRate(slots int, draw func(i int) call) float64 {
-	r := &run{Workload: w}
-	p := r.newPod(slots)
+	var virtual clock.Clock
+	server := gpu.NewServer(w.server(0, slots), &virtual)
 	var ends []time.Duration
 	counted := 300 + 3*slots
 	for i := range counted + 2*slots {
-		j := &job{call: draw(i), output: func() {}}
-		j.model = 0
-		j.done = func() { ends = append(ends, r.clock.Now()) }
-		p.add(j)
+		c := draw(i)
+		c.model = 0
+		server.Add(c.sequence(func() { ends = append(ends, virtual.Now()) }))
 	}
-	r.clock.Run(math.MaxInt64)
+	virtual.Run(math.MaxInt64)
 	return float64(counted) / (ends[slots+counted] - ends[slots]).Seconds()
 }
 

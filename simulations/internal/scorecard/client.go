@@ -2,7 +2,12 @@ package scorecard
 
 import (
 	"cmp"
+	"fmt"
+	"net/netip"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
 
 // These are the defaults of OpenAI's SDKs.
@@ -33,17 +38,17 @@ func (c *client) attempt() {
 	if k := c.outcome.tenant; k != nil && k.entrance == OneGateway {
 		to = r.proxies[k.number%len(r.proxies)]
 	}
-	hangUp := to.send(c.outcome.call, listener{
-		output: func() {
+	hangUp := to(c.outcome.call, engine.Listener{
+		Output: func() {
 			heard = r.clock.Now()
 			c.outcome.first = cmp.Or(c.outcome.first, heard-c.outcome.at)
 		},
-		hit: func(tokens int) { c.outcome.cached = tokens },
-		done: func() {
+		Done: func(cached int) {
 			over = true
+			c.outcome.cached = cached
 			c.end()
 		},
-		refused: func(retryAfter time.Duration) {
+		Failed: func(retryAfter time.Duration) {
 			over = true
 			c.retry(retryAfter)
 		},
@@ -79,4 +84,38 @@ func (c *client) end() {
 	r.outcomes = append(r.outcomes, c.outcome)
 	r.open--
 	c.ended()
+}
+
+// request returns what the client of a call sends.
+func (w Workload) request(c call) engine.Call {
+	req := core.Query{Request: core.Request{Model: modelName(c.model), Frontend: core.OpenAI, Key: "job", Replayable: true, Streams: c.streamed}}
+	if c.tenant != nil {
+		req.Key, req.Team = c.tenant.nextKey()
+	}
+	if c.session != 0 {
+		req.Affinity, req.URI = fmt.Sprint(c.session), fmt.Sprint("/", c.session)
+		req.Client = netip.AddrFrom4([4]byte{198, 51, 100, byte(c.session)})
+	}
+	if c.chat {
+		req.Key = "chat"
+	}
+	switch {
+	case c.chat && w.Clients == HighChat:
+		req.Class = core.ClassHigh
+	case !c.chat && w.Clients == LowJob:
+		req.Class = core.ClassLow
+	}
+	prefixes, conversation := c.texts()
+	return engine.Call{
+		Request: req, Prompt: c.prompt, Answer: c.tokens, Prefixes: prefixes, Conversation: conversation,
+		Timeout: w.statedTimeout(), NoText: !w.Engine.generates(), Forwarded: c.tenant != nil && c.tenant.entrance == Forwarded,
+	}
+}
+
+// statedTimeout returns the timeout that clients tell the gateway, or 0.
+func (w Workload) statedTimeout() time.Duration {
+	if !w.StatesTimeout {
+		return 0
+	}
+	return cmp.Or(w.Timeout, patientTimeout)
 }

@@ -8,9 +8,10 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
+	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
 )
 
-// Crowd describes coding agents, and others beside them, on pods with the speed of [H100s]. Zero fields have defaults.
+// Crowd describes coding agents, and others beside them, on pods with the speed of [gpu.H100s]. Zero fields have defaults.
 type Crowd struct {
 	Seed           uint64
 	Fill           float64 // the agents' contexts as a share of all caches
@@ -57,7 +58,7 @@ type crowdRun struct {
 func (c Crowd) begin(overflow conversations.Overflow) *crowdRun {
 	const slots = 256
 	w := Workload{
-		Seed: c.Seed, Engine: Continuous, Tells: TellsGauges, Hardware: H100s, Offloads: c.Offloads, Claims: c.Claims, Overflow: overflow,
+		Seed: c.Seed, Engine: Continuous, Tells: TellsGauges, Hardware: gpu.H100s, Offloads: c.Offloads, Claims: c.Claims, Overflow: overflow,
 		Slots: slices.Repeat([]int{slots}, cmp.Or(c.Pods, 2)), KVPerSlot: cmp.Or(c.CacheTokens, 2_237_040) / slots,
 		Distance: time.Millisecond, Models: 1, Event: c.Event, Timeout: c.Timeout, Gateways: cmp.Or(c.Gateways, 1),
 	}

@@ -1,6 +1,6 @@
 // Package scorecard judges the rules that decide which pod gets a request, and when.
 //
-// [Generate] makes a seeded workload, and [Score] sends it through the production queue, pool and copies in virtual time.
+// [Generate] makes a seeded workload, and [Score] has the gateways of an [engine.Site] serve it in virtual time.
 // It compares the default settings with plain least connections, with true slots and with our reimplementation of llm-d's
 // rule, for each class of request.
 // A [Mixture] puts several kinds of traffic on one model.

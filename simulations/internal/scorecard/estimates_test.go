@@ -24,7 +24,7 @@ func (r *run) runBatch(b batchOf, from float64) (loads []int) {
 	}
 	for r.start(s, NoEvent); r.open > 0; r.pass(97 * ms) {
 		if r.open > b.workers && float64(r.open) <= (1-from)*float64(b.calls) {
-			loads = append(loads, r.pods[0].load())
+			loads = append(loads, r.pods[0].Load())
 		}
 	}
 	slices.Sort(loads)
@@ -67,7 +67,7 @@ func TestLongerCallsAreNoSignOfAFullPod(t *testing.T) {
 			r.runBatch(b, 0)
 			b.tokens *= 5
 			loads := r.runBatch(b, 0)
-			if info := r.gateways[0].pool.Pods()[0]; loads[len(loads)/10] < 190 || info.Slots < 200 || !info.Unproven {
+			if info := r.site.Pool(0).Pods()[0]; loads[len(loads)/10] < 190 || info.Slots < 200 || !info.Unproven {
 				t.Errorf("%s, %+v: the pod held %d; %+v", tells, b, loads[len(loads)/10], info)
 			}
 		}
@@ -93,11 +93,12 @@ func TestUnderstatedBatchIsCorrected(t *testing.T) {
 
 func TestQueueInAPodIsNoSlowdown(t *testing.T) {
 	for _, tells := range []Disclosure{TellsNothing, TellsGauges} {
-		r := begin(plain(t, Continuous, tells, 8))
-		r.Step = 2 * ms // a full batch then hardly delays a first token
+		w := plain(t, Continuous, tells, 8)
+		w.Step = 2 * ms // a full batch then hardly delays a first token
+		r := begin(w)
 		r.runBatch(batchOf{workers: 2, calls: 30, tokens: 500, streamed: true}, 0)
 		r.runBatch(batchOf{workers: 40, calls: 40, tokens: 5000, sigma: 0.5, streamed: true}, 0)
-		if status := r.gateways[0].pool.Models(r.clock.Time(), nil)[0]; status.StartSpeed.Usual != 0 || status.Speed.Usual != 0 || !status.StartSpeed.IsKnown() {
+		if status := r.site.Pool(0).Models(r.clock.Time(), nil)[0]; status.StartSpeed.Usual != 0 || status.Speed.Usual != 0 || !status.StartSpeed.IsKnown() {
 			t.Errorf("%s: the speeds are %+v and %+v", tells, status.Speed, status.StartSpeed)
 		}
 	}
@@ -121,7 +122,7 @@ func TestQueueInAPodIsNotTheUsualWait(t *testing.T) {
 		c.pod.Distance = 0
 		r := begin(c.pod)
 		r.runBatch(batchOf{workers: 40, calls: 50, tokens: 150, sigma: c.sigma}, 0)
-		lease, _ := r.gateways[0].pool.Claim(r.clock.Time(), r.request(call{prompt: 10}))
+		lease, _ := r.site.Pool(0).Claim(r.clock.Time(), r.request(call{}).Request)
 		if usual := lease.UsualWait(r.clock.Time(), 1000, false); usual < length/2 || usual > length*3/2 {
 			t.Errorf("%s: the usual wait is %v, want about %v", name, usual, length)
 		}
@@ -130,7 +131,10 @@ func TestQueueInAPodIsNotTheUsualWait(t *testing.T) {
 
 // runLowJob sends a long job of low priority after a single user.
 func (r *run) runLowJob(b batchOf) (loads []int) {
-	r.Clients, r.Distance = LowJob, 0
+	r.Clients = LowJob
+	for _, p := range r.pods {
+		p.Distance = 0
+	}
 	r.send(1, call{prompt: 10, tokens: 10, chat: true})
 	b.workers, b.calls, b.tokens = 5*r.totalSlots(), 50*r.totalSlots(), 150
 	return r.runBatch(b, 0.6)
@@ -161,7 +165,7 @@ func TestLowJobLeavesAReserve(t *testing.T) {
 
 func TestSmallLowShareDoesNotFreezeTheEstimate(t *testing.T) {
 	r := begin(plain(t, Continuous, TellsGauges, 64))
-	r.gateways[0].pool.SetLowShare(250)
+	r.site.Pool(0).SetLowShare(250)
 	if loads := r.runLowJob(batchOf{sigma: 0.5}); loads[len(loads)/2] != 16 {
 		t.Errorf("median load %d, want 16", loads[len(loads)/2])
 	}
@@ -173,9 +177,8 @@ func TestProofLastsUntilItIsContradicted(t *testing.T) {
 		var saved []byte
 		before := 0
 		for _, slots := range []int{16, 6, 40} {
-			r := newRun(plain(t, Continuous, tells, slots))
-			r.addProxies(Untuned)
-			pool := r.gateways[0].pool
+			r := begin(plain(t, Continuous, tells, slots))
+			pool := r.site.Pool(0)
 			if saved != nil {
 				if err := pool.RestoreProofs(saved); err != nil {
 					t.Fatal(err)

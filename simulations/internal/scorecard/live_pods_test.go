@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -12,7 +13,7 @@ import (
 // newLive serves the pods of a workload over HTTP.
 func newLive(t *testing.T, w Workload) *live {
 	l := &live{run: newRun(w), keys: map[bool]string{}}
-	l.proxies = []proxy{l}
+	l.proxies = []proxy{l.send}
 	for _, p := range l.pods {
 		server := &http.Server{Handler: livePod{l, p}}
 		t.Cleanup(func() { _ = server.Close() })
@@ -58,12 +59,12 @@ func (p livePod) pages() object {
 		list = append(list, object{"id": name, "name": name, "owned_by": owners[p.engineName()], "version": "1", "state": "READY"})
 	}
 	pages := object{"/health": "", "/ready": "", "/v1/models": object{"object": "list", "data": list}}
-	switch f := p.facts(p.pod, 0); p.engineName() {
+	switch f := p.facts(p.pod, modelName(0)); p.engineName() {
 	case "triton":
 		return p.tritonPages(list)
 	case "ollama":
 		pages["/api/version"] = object{"version": "0.24.0"}
-		pages["/api/ps"] = object{"models": []object{list[p.pod.schedulers[0].loaded]}}
+		pages["/api/ps"] = object{"models": []object{list[slices.Index(modelNames, p.pod.Loaded())]}}
 	case "llama.cpp":
 		pages["/props"] = object{"total_slots": f.Slots}
 	case "vllm":
@@ -81,12 +82,12 @@ func (p livePod) tritonPages(index []object) object {
 		config = object{"instance_group": []object{{"count": 1}}, "max_batch_size": p.pod.slots, "dynamic_batching": object{}}
 	}
 	var metrics strings.Builder
-	for i, name := range modelNames[:p.Models] {
+	for _, name := range modelNames[:p.Models] {
 		path := "/v2/models/" + string(name)
 		pages[path] = object{"name": name, "versions": []string{"1"}}
 		pages[path+"/ready"] = ""
 		pages[path+"/config"] = config
-		fmt.Fprintf(&metrics, "nv_inference_pending_request_count{model=%q,version=\"1\"} %d\n", name, p.pod.pending(i))
+		fmt.Fprintf(&metrics, "nv_inference_pending_request_count{model=%q,version=\"1\"} %d\n", name, p.pod.WaitingFor(name))
 	}
 	if p.Tells == TellsGauges {
 		pages["/metrics"] = metrics.String()
@@ -98,9 +99,12 @@ func (p livePod) generate(w http.ResponseWriter, r *http.Request) {
 	c := call{prompt: 2, tokens: 1} // a canary has no header
 	_, _ = fmt.Sscan(r.Header.Get(callHeader), &c.model, &c.prompt, &c.tokens, &c.streamed, &c.conversation, &c.history, &c.document, &c.shared)
 	isLast := make(chan bool, c.tokens+1)
-	j := &job{call: c, output: func() { isLast <- false }, done: func() { isLast <- true }}
-	p.do(func() { p.pod.add(j) })
-	defer p.do(func() { j.gone = true })
+	s := c.sequence(func() { isLast <- true })
+	if c.streamed {
+		s.Output = func() { isLast <- false }
+	}
+	p.do(func() { p.pod.Server.Add(s) })
+	defer p.do(func() { p.pod.Drop(s) })
 	const (
 		event = `data: {"choices":[{"index":0,"delta":{"content":"~"},"finish_reason":%s}]}` + "\n\n"
 		whole = `{"choices":[{"index":0,"message":{"content":%q},"finish_reason":"stop"}]}`

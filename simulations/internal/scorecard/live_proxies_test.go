@@ -19,6 +19,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/loopback"
 	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
+	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
 
 type object = map[string]any
@@ -89,7 +90,7 @@ func (l *live) behind(t *testing.T, rhumb string) *live {
 	keygen("pepper")
 	priorities := map[core.Class]string{core.ClassLow: "low", core.ClassNormal: "normal", core.ClassHigh: "high"}
 	for _, chat := range []bool{false, true} {
-		req := l.request(call{chat: chat})
+		req := l.request(call{chat: chat}).Request
 		l.keys[chat] = keygen("key", req.Key, "--keys", "keys.yaml", "--priority", priorities[req.Class])
 	}
 	var pods []object
@@ -144,7 +145,7 @@ func (l *live) newRequest(ctx context.Context, c call) *http.Request {
 	return req
 }
 
-func (l *live) send(c call, to listener) (hangUp func()) {
+func (l *live) send(c call, to engine.Listener) (hangUp func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	deliver := func(f func()) {
 		l.do(func() {
@@ -155,7 +156,7 @@ func (l *live) send(c call, to listener) (hangUp func()) {
 	}
 	req := l.newRequest(ctx, c)
 	go func() {
-		end := func() { to.refused(0) }
+		end := func() { to.Failed(0) }
 		defer func() { deliver(end) }()
 		res, err := liveClient.Do(req)
 		if err != nil {
@@ -164,14 +165,12 @@ func (l *live) send(c call, to listener) (hangUp func()) {
 		defer res.Body.Close()
 		for lines := bufio.NewScanner(res.Body); lines.Scan(); {
 			if strings.Contains(lines.Text(), "~") {
-				deliver(to.output)
+				deliver(to.Output)
 			}
 			if strings.Contains(lines.Text(), `"stop"`) {
-				end = to.done
+				end = func() { to.Done(0) }
 			}
 		}
 	}()
 	return cancel
 }
-
-func (*live) podsChanged() {}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
+	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
 )
 
 // mix returns a mixture that starts over 100 s, and lasts for six minutes.
@@ -53,7 +54,7 @@ func (m Mixture) expectHits(t *testing.T, atLeast float64) {
 
 func TestMixedAgentsUseAllPodsBesideChats(t *testing.T) {
 	chats := Traffic{Name: chatUser, Streamed: true, First: 200, Answer: 30, PerSecond: 1}
-	mix(t, gpuPods(4, DenseH100s, 320_000), codingAgents(24, 15_000), chats).expectRatio(t, 1)
+	mix(t, gpuPods(4, gpu.DenseH100s, 320_000), codingAgents(24, 15_000), chats).expectRatio(t, 1)
 }
 
 func TestMixedAgentsEachKeepADesktop(t *testing.T) {
@@ -65,14 +66,14 @@ func TestMixedAgentsEachKeepADesktop(t *testing.T) {
 }
 
 func TestMixedCallsFollowTheLoadWithoutACache(t *testing.T) {
-	pods := gpuPods(4, DenseH100s, 320_000)
+	pods := gpuPods(4, gpu.DenseH100s, 320_000)
 	pods.Cache = NoCache
 	chats := Traffic{Name: chatUser, Streamed: true, First: 200, Answer: 30, PerSecond: 1}
 	mix(t, pods, codingAgents(12, 15_000), chats).expectRatio(t, 1.03)
 }
 
 func TestMixedCachesFillInProportion(t *testing.T) {
-	pods := gpuPods(2, H100s, 400_000)
+	pods := gpuPods(2, gpu.H100s, 400_000)
 	pods.LargerCaches = 4
 	for _, shared := range []int{0, 5000} {
 		agents := codingAgents(20, shared)
@@ -87,11 +88,11 @@ func TestMixedCachesFillInProportion(t *testing.T) {
 
 func TestMixedAgentsUseAllPodsBesideDocuments(t *testing.T) {
 	documents := Traffic{Name: documentUser, Streamed: true, Texts: 24, Shared: 15_000, First: 200, Answer: 50, PerSecond: 2}
-	mix(t, gpuPods(4, DenseH100s, 640_000), codingAgents(24, 15_000), documents).expectRatio(t, 1)
+	mix(t, gpuPods(4, gpu.DenseH100s, 640_000), codingAgents(24, 15_000), documents).expectRatio(t, 1)
 }
 
 func TestMixedAgentsMoveToAnAddedPodThatGetsChats(t *testing.T) {
-	pods := gpuPods(3, DenseH100s, 960_000)
+	pods := gpuPods(3, gpu.DenseH100s, 960_000)
 	pods.Event = PodAdded
 	agents := codingAgents(30, 15_000)
 	agents.Turns = 1000
@@ -99,7 +100,7 @@ func TestMixedAgentsMoveToAnAddedPodThatGetsChats(t *testing.T) {
 	for m.Seed = range uint64(3) {
 		r := m.simulate(Untuned)
 		// An even share of the last two thirds would be over a fifth.
-		if share := float64(r.pods[2].schedulers[0].generated) / float64(r.work); share < 0.15 {
+		if share := float64(r.pods[2].Counters().Generated) / float64(r.work()); share < 0.15 {
 			t.Errorf("seed %d: the new pod did %.0f%% of the work", m.Seed, 100*share)
 		}
 	}
@@ -110,7 +111,7 @@ func TestMixedLoneUserIsReadOnlyOnce(t *testing.T) {
 	agent := codingAgents(1, 12_000)
 	agent.Turns = 1000
 	for _, user := range []Traffic{reader, agent} {
-		for _, pods := range []Workload{desktops(3), gpuPods(3, DenseH100s, 320_000)} {
+		for _, pods := range []Workload{desktops(3), gpuPods(3, gpu.DenseH100s, 320_000)} {
 			m := mix(t, pods, user)
 			for i, o := range m.simulate(Untuned).outcomes[1:] {
 				if o.cached < user.Shared {
@@ -123,7 +124,7 @@ func TestMixedLoneUserIsReadOnlyOnce(t *testing.T) {
 
 // Each copy delays a first token, so copies for one request in a hundred would set the p99.
 func TestMixedDocumentsAreRarelyCopiedUnderSteadyLoad(t *testing.T) {
-	pods := gpuPods(8, DenseH100s, 320_000)
+	pods := gpuPods(8, gpu.DenseH100s, 320_000)
 	pods.Gateways = 2
 	documents := Traffic{Name: documentUser, Streamed: true, Texts: 64, Shared: 20_000, First: 2000, Answer: 280, PerSecond: 5.7}
 	m := mix(t, pods, documents)

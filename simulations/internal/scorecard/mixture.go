@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
 )
 
 // Mixture is several kinds of traffic on one model. Its Workload describes only the pods, the gateways and the duration.
@@ -22,7 +24,7 @@ func (m Mixture) String() string {
 }
 
 // gpuPods returns vLLM pods whose caches hold cacheTokens each.
-func gpuPods(count int, hardware Hardware, cacheTokens int) Workload {
+func gpuPods(count int, hardware gpu.Hardware, cacheTokens int) Workload {
 	const slots = 128
 	return Workload{
 		Engine: Continuous, Tells: TellsGauges, Hardware: hardware, Cache: CacheUnreported,
@@ -34,7 +36,7 @@ func gpuPods(count int, hardware Hardware, cacheTokens int) Workload {
 // desktops returns Ollama servers, which run one request at a time and cache only its prompt.
 func desktops(count int) Workload {
 	return Workload{
-		Engine: OnDemand, Tells: TellsKind, Hardware: Desktop, Cache: CacheUnreported, KeepsLast: true,
+		Engine: OnDemand, Tells: TellsKind, Hardware: gpu.Desktop, Cache: CacheUnreported, KeepsLast: true,
 		Slots: slices.Repeat([]int{1}, count), KVPerSlot: 128_000,
 		Distance: time.Millisecond, Models: 1, Event: NoEvent, Gateways: 1,
 	}
@@ -44,7 +46,7 @@ func drawMixedPods(rng *rand.Rand) Workload {
 	if rng.IntN(5) == 0 {
 		return desktops(oneOf(rng, 2, 3, 4))
 	}
-	w := gpuPods(oneOf(rng, 2, 3, 4, 4, 8), oneOf(rng, DenseH100s, DenseH100s, H100s), oneOf(rng, 320_000, 320_000, 960_000))
+	w := gpuPods(oneOf(rng, 2, 3, 4, 4, 8), oneOf(rng, gpu.DenseH100s, gpu.DenseH100s, gpu.H100s), oneOf(rng, 320_000, 320_000, 960_000))
 	w.Cache = oneOf(rng, CacheReported, CacheReported, CacheReported, CacheUnreported, CacheUnreported, CacheUnreported, NoCache)
 	w.LargerCaches = oneOf(rng, 0, 0, 0, 4)
 	w.Gateways = oneOf(rng, 1, 1, 2)
@@ -99,7 +101,7 @@ func (m Mixture) size(t *Traffic, share float64) float64 {
 	for _, p := range newRun(m.Workload).pods {
 		if p.listed {
 			pods++
-			memory += usableCache * share * float64(p.schedulers[0].kv)
+			memory += usableCache * share * float64(p.Spec().KV)
 		}
 	}
 	if t.Shared > 0 {
@@ -110,7 +112,7 @@ func (m Mixture) size(t *Traffic, share float64) float64 {
 		t.PerSecond = perSecond / float64(max(1, t.Copies))
 		return perSecond
 	}
-	cycle := t.Pause + 2*time.Duration(t.Answer)*speeds[m.Hardware].perStep
+	cycle := t.Pause + 2*time.Duration(t.Answer)*m.Hardware.EmptyStep()
 	t.Users = max(1, min(int(perSecond*cycle.Seconds()), int(memory)/t.ownTokens()))
 	return float64(t.Users) / cycle.Seconds()
 }

@@ -3,31 +3,18 @@ package scorecard
 import (
 	"cmp"
 	"fmt"
-	"slices"
 
 	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/simulations/engine"
+	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
 )
 
-// job is one attempt at a call, inside a pod.
-type job struct {
-	call
-	output func() // some tokens of a stream
-	done   func()
-	gone   bool // its connection has closed
-
-	unread, made, cached      int
-	heldDocument, heldHistory *text // while it runs
-}
-
-// pod is a server with one or more schedulers.
+// pod is a server of a workload.
 type pod struct {
-	id         core.PodID
-	slots      int
-	schedulers []*scheduler
-	slowdown   int // a factor
-	frozen     bool
-	listed     bool
-	jobs, peak int // that it has received, in all and at once
+	*gpu.Distant
+	id     core.PodID
+	slots  int
+	listed bool
 }
 
 // minKV is the smallest KV cache, in tokens.
@@ -40,50 +27,52 @@ func (w Workload) replicas() int {
 	return 1
 }
 
-// kv returns the tokens that one scheduler of a pod holds.
+// kv returns the tokens that one replica of a pod holds.
 func (w Workload) kv(slots int) int { return max(minKV, slots/w.replicas()*w.KVPerSlot) }
 
-func (r *run) newPod(slots int) *pod {
-	p := &pod{id: core.PodID(fmt.Sprintf("p%02d", len(r.pods))), slots: slots, slowdown: 1, listed: true}
-	kv := r.kv(slots)
-	if len(r.pods)%2 == 1 {
-		kv *= max(1, r.LargerCaches)
+// server describes the pod with the given index.
+func (w Workload) server(index, slots int) gpu.Spec {
+	spec := gpu.Spec{
+		Replicas: w.replicas(), Slots: slots / w.replicas(), KV: w.kv(slots), Hardware: w.Hardware, Step: w.Step, TypicalAnswer: w.Tokens,
+		NoCache: w.Cache == NoCache, Offloads: w.Offloads, KeepsLast: w.KeepsLast, Loaded: modelName(index % w.Models), ModelLoad: w.ModelLoad,
 	}
-	for range r.replicas() {
-		p.schedulers = append(p.schedulers, &scheduler{
-			run: r, pod: p, slots: slots / r.replicas(), kv: kv,
-			loaded: len(r.pods) % r.Models, cache: newPrefixCache(),
-		})
+	if index%2 == 1 {
+		spec.KV *= max(1, w.LargerCaches)
+	}
+	switch w.Engine {
+	case Batches:
+		spec.Batching = gpu.Batches
+	case Instances:
+		spec.Batching = gpu.Instances
+	case Continuous, Replicas, OnDemand:
+	}
+	return spec
+}
+
+func (r *run) newPod(slots int) *pod {
+	server := gpu.NewServer(r.server(len(r.pods), slots), &r.clock)
+	p := &pod{
+		Distant: &gpu.Distant{Server: server, Distance: r.Distance, Rand: r.rng},
+		id:      core.PodID(fmt.Sprintf("p%02d", len(r.pods))), slots: slots, listed: true,
 	}
 	r.pods = append(r.pods, p)
 	return p
 }
 
-func (p *pod) add(j *job) {
-	if p.schedulers[0].run.Cache == NoCache {
-		j.document = 0
-		j.conversation = 0
+// describe returns what the gateways know of a pod, or can find out.
+func (r *run) describe(p *pod, policy Policy) engine.PodSpec {
+	spec := engine.PodSpec{
+		ID: p.id, GPU: p.Distant, Engine: r.engineName(), Loaded: p.Loaded, NoText: !r.Engine.generates(), HidesCached: r.Cache != CacheReported,
+		Facts: func(m core.ModelName) core.Facts { return r.facts(p, m) },
 	}
-	slices.MinFunc(p.schedulers, func(a, b *scheduler) int { return a.load() - b.load() }).add(j)
-	p.jobs++
-	p.peak = max(p.peak, p.load())
-}
-
-func (p *pod) load() (total int) {
-	for _, s := range p.schedulers {
-		total += s.load()
+	switch {
+	case policy != TrueSlots:
+	case r.Engine == Batches:
+		spec.Slots = 2 * p.slots // the next batch forms while one runs
+	default:
+		spec.Slots = p.slots
 	}
-	return total
-}
-
-// pending returns the length of Triton's queue for a model.
-func (p *pod) pending(model int) (count int) {
-	for _, j := range p.schedulers[0].waiting {
-		if j.model == model {
-			count++
-		}
-	}
-	return count
+	return spec
 }
 
 // engineName returns the name by which an agent knows the pods' engine.
@@ -105,29 +94,27 @@ func (w Workload) engineName() string {
 }
 
 // facts returns what an agent reads from the pod about a model.
-func (r *run) facts(p *pod, model int) core.Facts {
+func (r *run) facts(p *pod, model core.ModelName) core.Facts {
 	f := core.Facts{Active: -1, Waiting: -1}
 	switch {
 	case r.Tells == TellsNothing, r.Tells == TellsKind:
 	case !r.Engine.generates():
-		f.Batch, f.Engine = p.slots, modelName(model)
+		f.Batch, f.Engine = p.slots, model
 		if r.Tells == TellsGauges {
-			f.Waiting, f.At = p.pending(model), r.clock.Time()
+			f.Waiting, f.At = p.WaitingFor(model), r.clock.Time()
 		}
 	case r.Tells == TellsConfig:
 		f.Slots, f.Source = p.slots, core.SlotsReported
 	default:
-		f = core.Facts{At: r.clock.Time(), CacheOff: r.Cache == NoCache}
-		for _, s := range p.schedulers {
-			f.Active += s.gauges.running
-			f.Waiting += s.gauges.waiting
-			if r.Cache != NoCache {
-				f.CacheTokens += int64(max(0, cmp.Or(r.Claims, 1)) * float64(s.kv))
-				f.CacheQueries += s.queries
-				f.CacheHits += s.hits
-			}
-			f.Generated += s.generated
-			f.KV += core.Permille(s.gauges.used * int(core.Whole) / s.kv / len(p.schedulers))
+		running, waiting, kv := p.Gauges()
+		counters, spec := p.Counters(), p.Spec()
+		f = core.Facts{
+			At: r.clock.Time(), Active: running, Waiting: waiting, KV: core.Permille(kv * float64(core.Whole)),
+			Generated: counters.Generated, CacheOff: spec.NoCache,
+		}
+		if !spec.NoCache {
+			f.CacheTokens = int64(max(0, cmp.Or(r.Claims, 1)) * float64(spec.KV*spec.Replicas))
+			f.CacheQueries, f.CacheHits = counters.Queries, counters.Hits
 		}
 	}
 	return f

@@ -33,6 +33,14 @@ func beginWith(w Workload, policy Policy) *run {
 	return r
 }
 
+// repeat calls do at intervals.
+func (r *run) repeat(every time.Duration, do func()) {
+	r.clock.Every(r.clock.Now()+every, every, func() bool {
+		do()
+		return true
+	})
+}
+
 // send sends so many calls at once.
 func (r *run) send(count int, c call) {
 	r.start(script{calls: slices.Repeat([]call{c}, count)}, NoEvent)
@@ -81,8 +89,8 @@ func TestLargeEngineFillsAtOnce(t *testing.T) {
 		for _, streamed := range []bool{false, true} {
 			r := begin(plain(t, Continuous, tells, 256))
 			r.send(256, call{prompt: 10, tokens: 2000, streamed: streamed})
-			if r.pass(time.Second); r.pods[0].load() < 256 {
-				t.Errorf("%s, streamed %t: the pod has %d requests after a second", tells, streamed, r.pods[0].load())
+			if r.pass(time.Second); r.pods[0].Load() < 256 {
+				t.Errorf("%s, streamed %t: the pod has %d requests after a second", tells, streamed, r.pods[0].Load())
 			}
 		}
 	}
@@ -94,7 +102,7 @@ func TestJobIsSharedWithAPodThatReadsAPrompt(t *testing.T) {
 	r.pass(500 * ms)
 	r.send(160, call{prompt: 60, tokens: 500})
 	r.pass(500 * ms)
-	if a, b := r.pods[0].load(), r.pods[1].load(); a > 2*b || b > 2*a {
+	if a, b := r.pods[0].Load(), r.pods[1].Load(); a > 2*b || b > 2*a {
 		t.Errorf("the pods have %d and %d calls", a, b)
 	}
 }
@@ -144,8 +152,8 @@ func TestLongReasoningIsRarelyCopied(t *testing.T) {
 			calls[i] = call{prompt: 100, tokens: oneOf(rng, 50, 50, 50, 100, 100, 100, 200, 4000)}
 		}
 		r.start(script{calls: calls, workers: 2}, NoEvent)
-		if r.finish(); float64(r.needless) > maxNeedless*float64(r.work) {
-			t.Errorf("seed %d: copies made %d of %d tokens", seed, r.needless, r.work)
+		if r.finish(); float64(r.needless) > maxNeedless*float64(r.work()) {
+			t.Errorf("seed %d: copies made %d of %d tokens", seed, r.needless, r.work())
 		}
 	}
 }
@@ -171,7 +179,7 @@ func TestWaitingBehindABatchEjectsNoPod(t *testing.T) {
 		w.Step, w.Sizes, w.Load = 300*ms, TwoGroups, 0.7
 		r := begin(w)
 		r.repeat(time.Second, func() {
-			if pods := r.gateways[0].pool.Models(r.clock.Time(), nil)[0].Pods; pods.Ejected > 0 {
+			if pods := r.site.Pool(0).Models(r.clock.Time(), nil)[0].Pods; pods.Ejected > 0 {
 				t.Fatalf("%s: %+v after %v", engine, pods, r.clock.Now())
 			}
 		})

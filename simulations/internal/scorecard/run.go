@@ -5,61 +5,36 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/simulations/baseline"
+	"github.com/rhumb-lb/rhumb/simulations/engine"
 	"github.com/rhumb-lb/rhumb/simulations/engine/clock"
 )
-
-// Policy is what stands between the clients and the pods.
-type Policy string
-
-// The policies.
-const (
-	Untuned          Policy = "untuned"
-	TrueSlots        Policy = "true slots"
-	LeastConnections Policy = "least connections"
-	LLMDRule         Policy = "llm-d's rule (our reimplementation)"
-)
-
-// listener receives a response. No function is called before [proxy.send] has returned.
-type listener struct {
-	output  func()
-	done    func()
-	hit     func(cachedTokens int)
-	refused func(retryAfter time.Duration)
-}
-
-// proxy is one gateway.
-type proxy interface {
-	send(c call, to listener) (hangUp func())
-	podsChanged()
-}
 
 // outcome is what the client of a call saw.
 type outcome struct {
 	call
 	first, took time.Duration
 	failed      bool
-	cached      int // tokens; known only behind a gateway
+	cached      int // tokens
 }
 
 // run is one workload under one policy.
 type run struct {
 	Workload
-	clock    clock.Clock
-	rng      *rand.Rand
-	pods     []*pod
-	proxies  []proxy
-	gateways []*gateway
-	order    Order
-	tune     []func(*pool.Options) // changes to the default settings
-	isolated bool                  // the gateways do not hear each other
+	clock   clock.Clock
+	rng     *rand.Rand
+	pods    []*pod
+	proxies []proxy
 
-	open     int // calls that have yet to end
-	outcomes []outcome
-	requests uint64 // that the gateways have received
-	// work and needless count the tokens of all attempts, and of the copies whose original went on.
-	work, needless int
-	longestHold    time.Duration // for room in a cache
+	policy  Policy
+	rivals  []baseline.Direct
+	site    *engine.Site       // nil unless the gateways are Rhumb's
+	options engine.SiteOptions // those that the workload does not decide
+
+	open        int // calls that have yet to end
+	outcomes    []outcome
+	needless    int           // tokens of the copies whose original went on
+	longestHold time.Duration // for room in a cache
 }
 
 func newRun(w Workload) *run {
@@ -67,29 +42,15 @@ func newRun(w Workload) *run {
 	for _, slots := range w.Slots {
 		p := r.newPod(slots)
 		if w.Event == HalfSlow && len(r.pods)%2 == 0 {
-			p.slowdown = 2
+			p.Slow(2)
 		}
 	}
 	last := r.pods[len(r.pods)-1]
 	last.listed = w.Event != PodAdded
 	if w.Event == PodSlow {
-		last.slowdown = 5
+		last.Slow(5)
 	}
 	return r
-}
-
-func (r *run) addProxies(policy Policy) {
-	if policy == LLMDRule {
-		r.proxies = []proxy{&llmdRule{run: r, sent: map[sentText]int{}, backlog: map[*pod]int{}}}
-		return
-	}
-	for range r.Gateways {
-		if policy == LeastConnections {
-			r.proxies = append(r.proxies, &leastConnections{run: r, held: map[*pod]int{}, at: map[*job]*pod{}})
-		} else {
-			r.proxies = append(r.proxies, r.newGateway(policy))
-		}
-	}
 }
 
 // simulate runs a workload in virtual time.
@@ -156,25 +117,15 @@ func (r *run) apply(event Event) {
 		last.listed = !last.listed
 		r.announcePods()
 	case PodFreezes:
-		last.frozen = true
+		last.Hang(true)
 	case NoEvent, PodSlow, HalfSlow:
 	}
 }
 
-func (r *run) announcePods() {
-	for _, p := range r.proxies {
-		p.podsChanged()
+// work returns the tokens that all pods have generated.
+func (r *run) work() (tokens int64) {
+	for _, p := range r.pods {
+		tokens += p.Counters().Generated
 	}
-}
-
-// forward takes a job to a pod, and its end back.
-func (r *run) forward(p *pod, j *job, done func()) {
-	j.done = func() {
-		r.clock.After(r.Distance, func() {
-			if !j.gone {
-				done()
-			}
-		})
-	}
-	r.clock.After(r.Distance+time.Duration(r.rng.Int64N(int64(r.Distance)+1)), func() { p.add(j) })
+	return tokens
 }

@@ -96,7 +96,7 @@ func Score(w Workload) Card {
 		Workload: w,
 		ToPlain:  meanRatio(ours, plain.classes()),
 		ToTuned:  meanRatio(ours, simulate(w, TrueSlots).classes()),
-		Needless: float64(untuned.needless) / float64(max(1, untuned.work)),
+		Needless: float64(untuned.needless) / float64(max(1, untuned.work())),
 		Failures: ours[allOfJob].failures + ours[chatClass].failures,
 		Redrawn:  len(w.faults(ours, plain.classes())) > 0,
 	}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
+	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
 )
 
 // agentTurns is the length of an agent's conversation.
@@ -71,17 +71,22 @@ func (w Workload) takeTurn(rng *rand.Rand, i int, c *call) (prompt int) {
 	return c.shared + c.history + perTurn
 }
 
-// blocks returns the hashes that a gateway would compute for the call's prompt. own names the text that no other call has.
-func (c call) blocks(own uint64) (hashes []uint64) {
+// texts names the parts of the call's prompt that other prompts may have.
+func (c call) texts() (prefixes []gpu.Prefix, conversation uint64) {
 	const documents, conversations = 1 << 62, 1 << 63
-	for n := 1; prefix.Bytes(n) <= c.prompt*bytesPerToken; n++ {
-		name := own
-		if prefix.Bytes(n) <= c.shared*bytesPerToken {
-			name = documents + c.document
-		} else if c.conversation != 0 {
-			name = conversations + c.conversation
-		}
-		hashes = append(hashes, rand.NewPCG(name, uint64(n)).Uint64())
+	if c.shared > 0 {
+		prefixes = append(prefixes, gpu.Prefix{Name: documents + c.document, Tokens: c.shared})
 	}
-	return hashes
+	if c.conversation != 0 {
+		conversation = conversations + c.conversation
+		prefixes = append(prefixes, gpu.Prefix{Name: conversation, Tokens: c.shared + c.history})
+	}
+	return prefixes, conversation
+}
+
+// sequence returns the call as a pod sees it.
+func (c call) sequence(done func()) *gpu.Sequence {
+	s := &gpu.Sequence{Model: modelName(c.model), Prompt: c.prompt, Answer: c.tokens, First: func() {}, Done: done}
+	s.Begins, s.Talk = c.texts()
+	return s
 }

@@ -26,7 +26,11 @@ func meanDuration(w Workload, policy Policy) float64 {
 // decides much of a run, so several seeds count together.
 func TestSharedTextKeepsUpWithTheBestOtherRule(t *testing.T) {
 	overSeeds := func(w Workload, policy Policy) (sum float64) {
-		for w.Seed = 1; w.Seed <= 3; w.Seed++ {
+		seeds := uint64(3)
+		if w.Sizes == Documents {
+			seeds = 6 // one seed's ratio ranges from 0.95 to 1.2
+		}
+		for w.Seed = 1; w.Seed <= seeds; w.Seed++ {
 			sum += meanDuration(w, policy)
 		}
 		return sum
@@ -53,7 +57,7 @@ func TestNewPodGetsItsShareOfSharedText(t *testing.T) {
 		w.Lasts = 200 * time.Second
 		r := simulate(w, Untuned)
 		// An even share of the last two thirds would be a sixth.
-		if share := float64(r.pods[3].schedulers[0].generated) / float64(r.work); share < 0.1 {
+		if share := float64(r.pods[3].Counters().Generated) / float64(r.work()); share < 0.1 {
 			t.Errorf("%s: the new pod did %.0f%% of the work", sizes, 100*share)
 		}
 	}
@@ -106,7 +110,7 @@ func TestCacheMissesEjectNoPod(t *testing.T) {
 	for _, w.Cache = range []Cache{CacheReported, CacheUnreported} {
 		r := begin(w)
 		r.repeat(time.Second, func() {
-			if pods := r.gateways[0].pool.Models(r.clock.Time(), nil)[0].Pods; pods.Ejected > 0 {
+			if pods := r.site.Pool(0).Models(r.clock.Time(), nil)[0].Pods; pods.Ejected > 0 {
 				t.Fatalf("cache %v: %+v after %v", w.Cache, pods, r.clock.Now())
 			}
 		})

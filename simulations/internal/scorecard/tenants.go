@@ -131,7 +131,8 @@ func (c Contest) Divide(order Order) Division {
 	lastCall := max(time.Minute, 20*longest)
 	end := lastCall + 2*longest
 	r := newRun(c.Workload)
-	r.order = order
+	r.options.TakesTurns = order == ByTurns
+	r.options.Forward = slices.ContainsFunc(c.tenants, func(k *tenant) bool { return k.entrance == Forwarded })
 	r.addProxies(c.Policy)
 	asked := make([]float64, len(c.tenants))
 	capacity := make([]float64, len(c.tenants))

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
+	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
 	"github.com/rhumb-lb/rhumb/simulations/engine/trace"
 )
 
@@ -107,7 +108,7 @@ type Workload struct {
 	KVPerSlot int           // tokens
 	Step      time.Duration // for a token, or a whole call, with all slots busy
 	Distance  time.Duration // to the pods; it varies by up to as much again
-	Hardware  Hardware
+	Hardware  gpu.Hardware
 	Cache     Cache
 	Offloads  bool // a pod keeps evicted texts in CPU memory, and does not report that
 	KeepsLast bool // a pod caches only its last prompt, as Ollama does
