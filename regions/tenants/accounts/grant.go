@@ -111,14 +111,18 @@ func (g *Grant) Reserve(now time.Time, t Terms) Decision {
 func (g *Grant) reserveMonths(now time.Time, t *Terms) (d Decision) {
 	months := g.ledgers.Months
 	for m := range t.Payer.monthlyLimits {
-		spent, _ := m.balance(months, now)
-		if spent >= m.limit() {
-			return m.spent(now)
+		if spent, _ := m.balance(months, now); spent >= m.limit() {
+			return m.spent(now) // without a reservation, which peers would be told of
 		}
 		most := func(input, output int64) int64 { return m.Amount(input+output, t.Price.Most(input, output)) }
 		part, others := months.Reserve(now, m.id(), m.limit(), m.account.sized(g.size), most)
 		g.months = append(g.months, part)
-		if d.Exceeded == "" && quota.CheckPeriod(m.limit(), spent, others, m.account.Outranked, Spent) != "" {
+		// A request is billed before its reservation ends. If one ends just now, only this order of reading counts it.
+		spent, _ := m.balance(months, now)
+		switch why := quota.CheckPeriod(m.limit(), spent, others, m.account.Outranked, Spent); {
+		case why == Spent:
+			return m.spent(now)
+		case why != "" && d.Exceeded == "":
 			d = m.reserved()
 		}
 	}

@@ -1,6 +1,7 @@
 package accounts
 
 import (
+	"sync"
 	"testing"
 	"time"
 
@@ -23,5 +24,31 @@ func TestLateRecordSparesTheNewMonth(t *testing.T) {
 				t.Errorf("%+v after a record of %v: admitted is %t, want %t", payer, recorded, grant != nil, wantAdmitted)
 			}
 		}
+	}
+}
+
+func TestRequestThatIsEndingCountsAsSpentOrReserved(t *testing.T) {
+	now := time.Date(2025, time.January, 2, 0, 0, 0, 0, time.UTC)
+	terms := Terms{Payer: Payer{Key: Account{Name: "alice", Limits: quota.Limits{TokensPerMonth: 100}}}}
+	size := quota.Size{Input: 1, Choices: 1, Output: 99}
+	for round := range 200 {
+		l := Ledgers{Days: quota.New("eu/a", 1, now), Months: quota.NewMonthly("eu/a", 1, now)}
+		first, _ := l.Admit(now, terms, size)
+		var ending sync.WaitGroup
+		ending.Go(func() {
+			l.Bill(now, terms.Payer, &usage.Record{Time: now, Tokens: usage.Tokens{Input: 1, Output: 99}})
+			first.End(now)
+		})
+		for {
+			second, _ := l.Admit(now, terms, size)
+			if second == nil {
+				break
+			}
+			if second.IsReserved() {
+				t.Fatalf("round %d: a second request starts, although the first one uses up the month", round)
+			}
+			second.End(now)
+		}
+		ending.Wait()
 	}
 }
