@@ -42,15 +42,13 @@ func slowdown(ms *core.ModelStatus, references []*core.ModelStatus, speedOf func
 			most, second = max(most, extra), max(second, min(most, extra))
 		}
 	}
-	// Being slower than it used to be confirms a region's slowdown as well as a third region would.
-	sincePast := delay(own.Took, own.SinceUsual(), ignoredChange)
 	switch compared {
 	case 0:
-		return sincePast
+		return delay(own.Took, own.SinceUsual(), ignoredChange)
 	case 1:
 		return most
-	default:
-		return min(most, max(second, sincePast, maxUnconfirmed))
+	default: // being slower than it used to be confirms a region's slowdown as well as a third region would
+		return min(most, max(second, delay(own.Took, own.SinceUsual(), ignoredSlowdown), maxUnconfirmed))
 	}
 }
 

@@ -53,6 +53,7 @@ func TestSlowdown(t *testing.T) {
 		{"slower than before, beside idle regions", usually(taking(900), 150), unknown, unknown, 750},
 		{"slower than before, like all", usually(taking(900), 150), taking(900), unknown, 0},
 		{"one region claims to be instant", taking(900), taking(1), taking(900), 100},
+		{"two regions have slowed down, one by little", usually(taking(350), 125), taking(70), taking(350), 225},
 		{"two regions have slowed down", usually(taking(900), 150), taking(150), taking(900), 750},
 	} {
 		table := newWorld().region("a", 0, c.a).region("b", 5, c.b).region("c", 9, c.c).plan(epoch)
