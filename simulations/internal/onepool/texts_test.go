@@ -76,8 +76,13 @@ func TestSharedTextsLeaveOnlyWhileTheCachesAreShortOfRoom(t *testing.T) {
 	if few := measure(t, withTexts(t, 10, 1)); 100*few.away > 5*few.served {
 		t.Errorf("10 texts: %d of %d requests left their region", few.away, few.served)
 	}
-	drill := withTexts(t, 40, 1)
-	if fleet, pool := measure(t, drill), measure(t, withOnePool(drill)); fleet.failed > 0 || fleet.meanSeconds() > 1.08*pool.meanSeconds() {
+	var fleet, pool tally
+	for seed := range uint64(3) { // one seed's ratio varies by 0.05
+		drill := withTexts(t, 40, 1+seed)
+		fleet.add(measure(t, drill))
+		pool.add(measure(t, withOnePool(drill)))
+	}
+	if fleet.failed > 0 || fleet.meanSeconds() > 1.08*pool.meanSeconds() {
 		t.Errorf("40 texts: %.2f s and %d errors in the fleet, and %.2f s in one pool", fleet.meanSeconds(), fleet.failed, pool.meanSeconds())
 	}
 }
