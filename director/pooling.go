@@ -22,10 +22,6 @@ const busyPart = 4
 // clients out of a pooled region.
 const floodLevel = 1_500_000
 
-// plainlySlower confirms a slowdown: if a region's requests take over this many times as long as another's, their sizes are not
-// taken to explain it.
-const plainlySlower = 3
-
 // markPooled sets each region's part in forwarding a model's requests. A healthy region is a helper unless it is slow, so other
 // regions may send it requests just to finish them sooner. It seeks help if its gateways can forward cheaply. A region that does
 // both is pooled, provided that there is another helper. markPooled also records the sticky shares, and the client networks that
@@ -43,7 +39,7 @@ func (p *planner) markPooled(m core.ModelName, supply []Supply) {
 			continue
 		}
 		have.seeksHelp = have.status.CanForward
-		if have.helps = !have.isSlow(supply); have.helps {
+		if have.helps = have.Slowdown == 0; have.helps {
 			have.conversing = have.status.Conversing.All()
 			helpers = append(helpers, have)
 			load += have.Now
@@ -59,22 +55,8 @@ func (p *planner) markPooled(m core.ModelName, supply []Supply) {
 		if have.stickyShare == core.Whole {
 			have.conversing = nil // all of its clients stay anyway
 		}
-		have.Slowdown = 0
 		have.isBusy = have.Now > evenLoad+evenLoad/busyPart
 	}
-}
-
-// isSlow reports whether a region is slow enough that clients should move away. Cache misses delay first tokens too, and moving
-// the clients would cause more misses. Where requests rely on the caches, the duration of whole requests must therefore confirm
-// the slowdown.
-func (s *Supply) isSlow(all []Supply) bool {
-	isFaster := func(other Supply) bool {
-		if other.Tier != Fit || !other.status.Speed.IsKnown() {
-			return false
-		}
-		return s.status.Speed.Slowdown(other.status.Speed) > 1 || s.status.Speed.Took > plainlySlower*other.status.Speed.Took
-	}
-	return s.Slowdown > 0 && (!s.usesCaches || slices.ContainsFunc(all, isFaster))
 }
 
 // forwarded returns the most load beyond the given capacity that the plan leaves in a region, for its gateways to forward.

@@ -48,21 +48,15 @@ func TestConversingClientsStayWhileTheirRegionHasHelpers(t *testing.T) {
 		change  func(*world)
 		helpers string // of region a. DNS moves its clients if it has none, or is slow
 	}{
-		"gateways do":              {func(*world) {}, "bc"},
-		"a has other requests":     {func(w *world) { llamaIn(w, "a").CanForward = false }, ""},
-		"c is not portable":        {func(w *world) { llamaIn(w, "c").CanForward = false }, "bc"},
-		"b and c are recovering":   {func(w *world) { llamaIn(w, "b").Failing, llamaIn(w, "c").Failing = 300, 300 }, ""},
-		"c is slow":                {func(w *world) { slow(w, "c") }, "b"},
-		"c is recovering":          {func(w *world) { llamaIn(w, "c").Failing = 300 }, "b"},
-		"a is recovering":          {func(w *world) { llamaIn(w, "a").Failing = 300 }, ""},
-		"a has cache misses":       {slowTokens, "bc"},
-		"a is slow without caches": {func(w *world) { slowTokens(w); llamaIn(w, "a").StickyShare = 0 }, "bc"},
-		"a is slow":                {func(w *world) { slow(w, "a") }, "bc"},
-		"a is slow, and has few samples": {func(w *world) {
-			slow(w, "a")
-			llamaIn(w, "a").Speed = speedOf(40_000)
-			llamaIn(w, "a").Speed.Chance = 2000
-		}, "bc"},
+		"gateways do":                   {func(*world) {}, "bc"},
+		"a has other requests":          {func(w *world) { llamaIn(w, "a").CanForward = false }, ""},
+		"c is not portable":             {func(w *world) { llamaIn(w, "c").CanForward = false }, "bc"},
+		"b and c are recovering":        {func(w *world) { llamaIn(w, "b").Failing, llamaIn(w, "c").Failing = 300, 300 }, ""},
+		"c is slow":                     {func(w *world) { slow(w, "c") }, "b"},
+		"c is recovering":               {func(w *world) { llamaIn(w, "c").Failing = 300 }, "b"},
+		"a is recovering":               {func(w *world) { llamaIn(w, "a").Failing = 300 }, ""},
+		"a has cache misses":            {slowTokens, "bc"},
+		"a is slow":                     {func(w *world) { slow(w, "a") }, "bc"},
 		"c has a weight":                {func(w *world) { w.orders(override.Override{Do: override.Weight, Region: "c", Weight: 500}) }, ""},
 		"clients are pinned to a":       {func(w *world) { w.orders(clientPin("a")) }, ""},
 		"clients are pinned to c":       {func(w *world) { w.orders(clientPin("c")) }, "b"},

@@ -21,8 +21,8 @@ func (p *planner) slowdowns(m core.ModelName) []core.Micros {
 	out := make([]core.Micros, len(p.regions))
 	for i := range p.regions {
 		if ms := p.regions[i].Model(m); ms != nil {
-			first := slowdown(ms, references, func(s *core.ModelStatus) core.Speed { return s.StartSpeed }, firstTokenDelay)
-			whole := slowdown(ms, references, func(s *core.ModelStatus) core.Speed { return s.Speed }, durationDelay)
+			first := slowdown(ms, references, func(s *core.ModelStatus) core.Speed { return s.StartSpeed }, 1, firstTokenDelay)
+			whole := slowdown(ms, references, func(s *core.ModelStatus) core.Speed { return s.Speed }, olderGPUs, durationDelay)
 			out[i] = min(max(first, whole), maxWait)
 		}
 	}
@@ -31,24 +31,34 @@ func (p *planner) slowdowns(m core.ModelName) []core.Micros {
 
 // slowdown returns the delay to add to a region's RTT for one measure of speed. references are the healthy regions, which may
 // include this one. With two or more others to compare with, a delay over maxUnconfirmed needs a second comparison to confirm it.
-func slowdown(ms *core.ModelStatus, references []*core.ModelStatus, speedOf func(*core.ModelStatus) core.Speed, delay delayRule) core.Micros {
-	own := speedOf(ms)
+//
+// A comparison counts only if finished requests prove that the pods take over proof times as long. First tokens alone prove
+// nothing, because cache misses, grammars and hidden reasoning delay them too.
+func slowdown(
+	ms *core.ModelStatus, references []*core.ModelStatus, speedOf func(*core.ModelStatus) core.Speed, proof float64, delay delayRule,
+) core.Micros {
+	own, sinceUsual := speedOf(ms), 1.0
+	if ms.Speed.SinceUsual() > proof {
+		sinceUsual = own.SinceUsual()
+	}
 	var most, second core.Micros
 	compared := 0
 	for _, other := range references {
 		if theirs := speedOf(other); other != ms && theirs.IsKnown() {
 			compared++
-			extra := delay(own.Took, own.LikelySlowdown(theirs), ignoredSlowdown)
-			most, second = max(most, extra), max(second, min(most, extra))
+			if ms.Speed.Slowdown(other.Speed) > proof {
+				extra := delay(own.Took, own.LikelySlowdown(theirs), ignoredSlowdown)
+				most, second = max(most, extra), max(second, min(most, extra))
+			}
 		}
 	}
 	switch compared {
 	case 0:
-		return delay(own.Took, own.SinceUsual(), ignoredChange)
+		return delay(own.Took, sinceUsual, ignoredChange)
 	case 1:
 		return most
 	default: // being slower than it used to be confirms a region's slowdown as well as a third region would
-		return min(most, max(second, delay(own.Took, own.SinceUsual(), ignoredSlowdown), maxUnconfirmed))
+		return min(most, max(second, delay(own.Took, sinceUsual, ignoredSlowdown), maxUnconfirmed))
 	}
 }
 

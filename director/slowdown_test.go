@@ -15,10 +15,10 @@ func speedOf(ms core.Micros) core.Speed {
 	return core.Speed{Paces: [...]time.Duration{p, p, p, p}, Took: ms * 1000}
 }
 
-// taking returns an idle model whose first tokens take that many milliseconds.
+// taking returns an idle model whose first tokens take that many milliseconds, and whose responses have no more.
 func taking(ms core.Micros) core.ModelStatus {
 	m := model("llama", 100, 5, 0)
-	m.StartSpeed = speedOf(ms)
+	m.StartSpeed, m.Speed = speedOf(ms), speedOf(ms)
 	return m
 }
 
@@ -35,7 +35,8 @@ func usually(m core.ModelStatus, ms core.Micros) core.ModelStatus {
 }
 
 func TestSlowdown(t *testing.T) {
-	unknown := taking(0)
+	unknown, lateStart, unlike := taking(0), taking(150), finishing(32_000)
+	lateStart.StartSpeed, unlike.Speed.Paces[1] = speedOf(900), 7*time.Millisecond
 	for _, c := range []struct {
 		name    string
 		a, b, c core.ModelStatus
@@ -43,6 +44,8 @@ func TestSlowdown(t *testing.T) {
 	}{
 		{"slower", taking(900), taking(150), taking(150), 750},
 		{"slower than the only other", taking(900), taking(150), unknown, 750},
+		{"late first tokens alone", lateStart, taking(150), unknown, 0},
+		{"calls that their prompts may explain", unlike, finishing(4000), unknown, 0},
 		{"busier", taking(180), taking(150), unknown, 0},
 		{"between busier and slower", taking(570), taking(400), unknown, 85},
 		{"one decoding step slower", taking(60), taking(15), unknown, 0},

@@ -96,8 +96,9 @@ const (
 	// full from slowTTFT times. A full batch alone adds up to half, and moving clients because of load would make them oscillate.
 	equalTTFT, slowTTFT = 1.25, 1.6
 
-	// Whole requests may take olderGPUs times as long as elsewhere before clients move. Of any further time, one part in
-	// durationPart counts, because users notice a later first token more than a slower stream.
+	// Whole requests may take olderGPUs times as long as elsewhere before clients move, as they also may if speculative
+	// decoding gains less on one region's texts. Of any further time, one part in durationPart counts, because
+	// users notice a later first token more than a slower stream.
 	olderGPUs, durationPart = 2, 10
 
 	// ignoredSlowdown is the largest difference in TTFT that is ignored. The first token of a short prompt

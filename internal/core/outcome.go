@@ -50,6 +50,10 @@ type Outcome struct {
 	NoneCached bool
 	// OutputTokens is the size of the response, or 0 if its tokens were not counted.
 	OutputTokens int
+	// Events is the number of a stream's events that carried output, or 0 if they were not counted.
+	Events int
+	// Blocked is how long the gateway waited for the client to accept the response.
+	Blocked time.Duration
 	// Resumed means that the response came from several attempts, so the sizes do not show this pod's work.
 	Resumed bool
 }

@@ -43,6 +43,10 @@ type Request struct {
 	PromptBytes int
 	// MaxTokens is the client's limit on the output, or 0 if there is none or it is unknown.
 	MaxTokens int64
+	// ExtraChoices is the number of responses that the pod generates for the request, beyond the first.
+	ExtraChoices int
+	// HasMedia marks a request that holds or asks for an image, a sound, a video or a file, whose cost no size shows.
+	HasMedia bool
 	// Memory is the bytes that the gateway holds for the request while it waits, beyond what every request needs.
 	Memory int64
 	// Prefix holds the hashes of the prompt's blocks (see package prefix). It is nil unless the model

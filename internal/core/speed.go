@@ -34,7 +34,7 @@ func (s Speed) Slowdown(other Speed) float64 {
 	for i, pace := range s.Paces {
 		least = min(least, float64(pace)/float64(max(1, other.Paces[i])))
 	}
-	return max(1, least/math.Exp(s.chanceWith(other)))
+	return max(1, least/s.MarginWith(other))
 }
 
 // LikelySlowdown is like [Speed.Slowdown], but uses the geometric mean of the ratios. A slow region has larger batches and
@@ -48,11 +48,12 @@ func (s Speed) LikelySlowdown(other Speed) float64 {
 	for i, pace := range s.Paces {
 		sum += math.Log(float64(pace) / float64(max(1, other.Paces[i])))
 	}
-	return min(proven*proven, math.Exp(sum/float64(len(s.Paces))-s.chanceWith(other)))
+	return min(proven*proven, math.Exp(sum/float64(len(s.Paces)))/s.MarginWith(other))
 }
 
-func (s Speed) chanceWith(other Speed) float64 {
-	return math.Hypot(float64(s.Chance), float64(other.Chance)) / float64(Whole)
+// MarginWith returns the factor by which sampling error may have changed the ratio of two speeds.
+func (s Speed) MarginWith(other Speed) float64 {
+	return math.Exp(math.Hypot(float64(s.Chance), float64(other.Chance)) / float64(Whole))
 }
 
 // SinceUsual returns the factor by which the pods have slowed down compared with their own past, or 1 if they have not.

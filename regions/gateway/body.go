@@ -178,6 +178,7 @@ func (inbound *requestState) scanJSON(body *client.Body) error {
 	if err := inbound.fields.ScanJSON(body, &o); err != nil && !o.Triton {
 		return err
 	}
+	inbound.hasMedia = o.HasMedia
 	inbound.rec.Shape = meter.Shape{Prompts: min(o.Prompts, fields.MaxCount), Samples: inbound.fields.Samples}
 	if inbound.route.name != routeInfer {
 		inbound.measureText(body)

@@ -174,3 +174,12 @@ func TestLimitThatTheEngineIgnoresIsNoLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestRequestNamesItsChoicesAndMedia(t *testing.T) {
+	e := tenantEngines(t)
+	e.served("any", "POST /v1/completions", `{"model":"v1","prompt":["a","b"],"n":4}`)
+	e.served("any", "POST /v1/chat/completions", `{"model":"v1","messages":[{"content":[{"image_url":{"url":"http://a.test/b"}}]}]}`)
+	if several, image := e.reqs[0], e.reqs[1]; several.ExtraChoices != 7 || several.HasMedia || image.ExtraChoices != 0 || !image.HasMedia {
+		t.Errorf("the requests are %+v and %+v", several.Request, image.Request)
+	}
+}

@@ -49,6 +49,7 @@ type requestState struct {
 	maxWait, timeout time.Duration
 	streams          bool   // the client asked for an event stream
 	lacksModel       bool   // the pod must be told the model, which is not in "model"
+	hasMedia         bool   // the JSON body has an image, a sound, a video or a file
 	isForm           bool   // the body is a multipart form
 	prompt           []byte // prefix of the prompt
 	promptBytes      int    // size of the text that the model reads or, if the body has none, of the body

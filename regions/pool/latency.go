@@ -113,11 +113,17 @@ func (l *Lease) measure(now time.Time, out core.Outcome) {
 	}
 	m.latency.addResponse(now, &out, service, running, o.HalfLife)
 	m.loading.measure(now, &out, running, &l.arrival)
+	if withholds(&out) {
+		m.speed.withheld = now
+	}
 	relative := 1.0
-	if s, ok := l.sampleWork(&out, running.Duration()); ok {
-		relative = m.relativePace(&s)
-		l.sampleFinished(now, s)
-		l.recordPace(now, &s)
+	if w, ok := l.sampleWork(&out, running.Duration()); ok {
+		if s, ok := l.weigh(now, w); ok {
+			if l.demand.choices == 1 { // the longest of several choices decides their time, and its length is unknown
+				m.speed.whole.samples.Add(now, l.by, s)
+			}
+			relative = l.recordPace(now, &s)
+		}
 	}
 	if !l.state.began {
 		l.recordFirstByte(now, core.MicrosOf(out.TTFT), relative)

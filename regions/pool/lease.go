@@ -23,6 +23,7 @@ type Lease struct {
 	fingerprint leaseFingerprint // facts.go: the model that serves the request
 	prompt      prompt           // cache.go: what the pod has cached of the prompt
 	context     leaseContext     // contexts.go: set only if the pod's requests may share a context
+	demand      demand           // work.go: how the request delays the pod's others
 	stream      stream           // streams.go: set only for streams
 	rank        leaseRank        // ranks.go: set only on a data-parallel server
 }
@@ -68,11 +69,10 @@ func (p *Pool) occupyLocked(now time.Time, b *backend, req *core.Query, cached i
 	}
 	l.slot.countLow(1)
 	l.recordPrompt(now, req, cached)
+	l.addDemand(req)
 	l.holdContext(now, req)
 	if req.Streams {
 		l.awaitFirstToken(now, max(0, req.PromptBytes-cached))
-	} else {
-		l.watchCall()
 	}
 	b.stepOutlier(now, verdict.EventTick, &p.options)
 	b.stall.expectPrompt(now, max(l.stream.mostWork, req.PromptBytes), &b.model.latency)
@@ -182,7 +182,7 @@ func (l *Lease) release(now time.Time, out core.Outcome) bool {
 			b.requests.release()
 		}
 		l.endStream()
-		l.endCall(out.End)
+		l.endDemand()
 		l.endPrompt(now, &out)
 		l.releaseContext(now, &out)
 		l.rank.release()

@@ -1,24 +1,25 @@
 package pool
 
 import (
+	"cmp"
 	"math"
+	"math/bits"
 	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/core"
-	"github.com/rhumb-lb/rhumb/internal/routing/speed"
 )
 
-// A pod is slow if its finished requests took much longer for their work than those of the model's fast pods. Selectors
-// count a slow pod as fuller. A much slower pod is passed over with any selector, unless it would finish a request sooner
-// than the others. Its evidence lasts, so a trial request now and then shows whether it has recovered.
+// A pod is slow if it takes much longer than the model's fast pods for requests of the same kind, on any hardware; see
+// [core.Speed.Slowdown]. Selectors count a slow pod as fuller. A much slower pod is passed over with any selector, unless it
+// would finish a request sooner than the others. Its evidence lasts, so a trial request now and then shows whether it has recovered.
 
 const (
 	// compareEvery is how often the pods' paces are compared.
 	compareEvery = 500 * time.Millisecond
 
-	// A pod is slow once it takes slowFrom times as long beyond chance, and until that falls below slowUntil. Long contexts
-	// can explain smaller differences.
+	// A pod is slow once it takes slowFrom times as long beyond chance, and until that falls below slowUntil. Speculative
+	// decoding can explain smaller differences, because it gains more on some texts than on others.
 	slowFrom, slowUntil = 2, 1.5
 
 	// slowdownStep is the ratio by which a pod's slowdown must change to be updated, since each change is logged.
@@ -30,34 +31,31 @@ const (
 	manyRequests   = 64
 
 	// A slow pod gets a trial after the model has served trialEvery requests. So that trials are rare under heavy traffic, the
-	// time between them also doubles, up to trialGap or trialDurations times the duration of one, whichever is longer.
+	// time between them also doubles, up to trialGap or trialDurations times the duration of one, whichever is longer. Under light
+	// traffic, a trial is also due after twice that time, and then whenever the verdict's age has doubled.
 	trialEvery     = 32
 	trialGap       = time.Minute
 	trialDurations = 5
 
-	// paceSamples is about how many of the latest samples count in the means of a pace.
+	// paceSamples is about how many of the latest samples count in a pod's mean duration.
 	paceSamples = 16
 
-	// Pods are compared by their responses, unless over mostlyReading of about the latest kindSamples requests consist mainly of a prompt.
-	mostlyReading = 0.75
-	kindSamples   = 64
+	// A pod's pace for a kind of request expires after kindSamples samples of other kinds.
+	kindSamples = 64
 )
 
-// workKind tells requests whose work is mainly a response from those whose work is mainly a prompt. How these costs compare depends
-// on the hardware, so requests of different kinds say nothing about each other.
+// workKind groups requests whose costs are alike on any hardware. They have a similar ratio of prompt to response, within a
+// factor of eight, and either one choice or several.
 type workKind int
 
 const (
-	generating workKind = iota
-	reading
-	workKinds
+	workRatios = 4
+	workKinds  = 2 * workRatios
 )
 
-func (s *workSample) kind() workKind {
-	if s.prompt/readPerGenerated > s.output {
-		return reading
-	}
-	return generating
+func kindOf(s *workSample, choices int) workKind {
+	ratio := min(bits.Len(uint(s.prompt/(1+s.output)))/3, workRatios-1)
+	return workKind(ratio + workRatios*min(1, choices-1))
 }
 
 // SlowPrefix begins [PodInfo.Why] for a pod that is passed over as slow.
@@ -70,33 +68,26 @@ type pace struct {
 	isPromising  bool // it is slow, but its latest request was not
 	slowSince    time.Time
 
-	meters   [workKinds]speed.Meter
-	sampled  [workKinds]time.Time
+	kinds    [workKinds]kindPace
 	typical  time.Time // when a typical sender's request last finished
 	samples  int
-	duration time.Duration // the mean of the samples
-	batch    float64       // the mean of the requests that the pod ran at once
+	duration time.Duration // the mean of the latest samples
 
 	lastUsed    time.Time // when the pod last got a request
 	completions uint64    // the model's completed requests at that time
 }
 
-// comparison is the result of the latest comparison of a model's pods.
-type comparison struct {
-	pods     int      // the pods in rotation that have a pace
-	fastPace float64  // the pace with which they were compared
-	kind     workKind // of the requests by which they were compared
-
-	readShare float64 // of the recent samples, those of the kind reading
-	samples   int
+// kindPace is a pod's pace for one kind of request.
+type kindPace struct {
+	paceMeter
+	sampled time.Time
+	number  int // of the latest sample, among all of the pod's
 }
 
-func (c *comparison) count(kind workKind) {
-	c.samples = min(c.samples+1, kindSamples)
-	c.readShare -= c.readShare / float64(c.samples)
-	if kind == reading {
-		c.readShare += 1 / float64(c.samples)
-	}
+// comparison is the result of the latest comparison of a model's pods.
+type comparison struct {
+	pods int                   // the pods in rotation that have a pace
+	fast [workKinds]core.Speed // of the fast pods; unknown unless two pods have served the kind
 }
 
 // permilleOf converts a ratio of times, and limits it so that products do not overflow.
@@ -114,83 +105,92 @@ func (p *pace) lossAt(factor float64) time.Duration {
 	return time.Duration(float64(p.duration) * (1 - 1/factor))
 }
 
-// relativePace returns a sample's time as a multiple of what the model's fast pods take for its work, or 1 if that is unknown.
-func (m *model) relativePace(s *workSample) float64 {
-	if m.comparison.fastPace == 0 || s.kind() != m.comparison.kind {
-		return 1
-	}
-	return s.took.Seconds() / s.work() / m.comparison.fastPace
-}
-
-// recordPace adds the sample of the lease's request to its pod's pace.
-func (l *Lease) recordPace(now time.Time, s *workSample) {
-	if s.mayIncludeWait {
-		return
-	}
-	b := l.backend
-	p, c, kind := &b.pace, &b.model.comparison, s.kind()
+// recordPace adds the sample of the lease's request to its pod's pace. It returns the sample's time as a multiple of what the
+// model's fast pods take for it, or 1 if that is unknown.
+func (l *Lease) recordPace(now time.Time, s *speedSample) (relative float64) {
+	b, kind := l.backend, kindOf(&s.workSample, l.demand.choices)
+	p := &b.pace
+	relative = s.relativeTo(b.model.comparison.fast[kind])
 	// A sender whose requests are slow for their own reasons says nothing about a pod on which others show its speed.
 	if l.isTypical() && !slices.Contains(b.model.speed.whole.atypical, l.by) {
 		p.typical = now
 	} else if now.Sub(p.typical) < evidenceFor {
-		return
+		return relative
 	}
-	c.count(kind)
-	meter := p.meters[kind]
-	meter.Add(s.work(), s.took)
-	// Requests that overlap share their delays, such as a long prompt that the pod reads meanwhile. Two of them show no change of speed.
-	if meter.IsFresh() && l.arrival.at.Before(p.sampled[kind]) {
-		return
+	own := p.kinds[kind]
+	if own.add(s); own.IsFresh() {
+		// Requests that overlap share their delays, such as a pause of the pod. Two of them show no change of speed.
+		if l.arrival.at.Before(own.sampled) {
+			return relative
+		}
+		if p.kinds[kind].Samples() > 1 { // the speed has changed, so the other kinds are out of date too
+			clear(p.kinds[:])
+		}
 	}
-	p.meters[kind], p.sampled[kind] = meter, now
-	p.samples = min(p.samples+1, paceSamples)
-	p.duration += (s.took - p.duration) / time.Duration(p.samples)
-	batch := min(1+float64(l.arrival.inFlight+b.load(now))/2, float64(b.parallel()))
-	p.batch += (batch - p.batch) / float64(p.samples)
-	p.isPromising = p.slowdown > 0 && kind == c.kind && b.model.relativePace(s) < slowUntil
+	p.samples++
+	own.sampled, own.number = now, p.samples
+	p.kinds[kind] = own
+	p.duration += (s.took - p.duration) / time.Duration(min(p.samples, paceSamples))
+	p.isPromising = p.slowdown > 0 && relative < slowUntil
+	return relative
 }
 
 // comparePacesLocked finds a model's slow pods, and reports whether that has changed anything. They are compared with the
 // slowest pod of the fastest quarter, so that a large pool is not judged by its luckiest pod.
 func (p *Pool) comparePacesLocked(now time.Time, m *model) (changed bool) {
 	c := &m.comparison
-	if c.kind = generating; c.readShare > mostlyReading {
-		c.kind = reading
+	*c = comparison{}
+	paces := &p.scratch.paces
+	for kind := range paces {
+		paces[kind] = paces[kind][:0]
 	}
-	isMeasured := func(b *backend) bool { return b.meter().Pace() > 0 && b.state().Takes() && !b.standsBy() }
-	paces := p.scratch.paces[:0]
 	for _, b := range m.backends {
-		if isMeasured(b) {
-			paces = append(paces, b.meter().Pace())
+		isInRotation := b.state().Takes() && !b.standsBy()
+		if isInRotation && b.pace.samples > 0 {
+			c.pods++
+		}
+		for kind := range b.pace.kinds {
+			if own := &b.pace.kinds[kind]; b.pace.samples-own.number > kindSamples {
+				*own = kindPace{number: b.pace.samples}
+			} else if isInRotation && own.Samples() > 0 {
+				paces[kind] = append(paces[kind], rankedPace{own.Pace() * own.Margin(), &own.paceMeter})
+			}
 		}
 	}
-	p.scratch.paces, c.pods = paces, len(paces)
-	if len(paces) == 0 {
-		return false
+	for kind, all := range paces {
+		if len(all) > 1 {
+			slices.SortFunc(all, func(a, b rankedPace) int { return cmp.Compare(a.atMost, b.atMost) })
+			c.fast[kind] = all[(len(all)-1)/4].meter.speed()
+		}
+		clear(all)
 	}
-	slices.Sort(paces)
-	c.fastPace = paces[(len(paces)-1)/4]
-	isFast := func(b *backend) bool { return isMeasured(b) && b.meter().Pace() == c.fastPace }
-	fast := m.backends[slices.IndexFunc(m.backends, isFast)]
 	for _, b := range m.backends {
-		before := b.pace
-		b.judgePace(now, fast, &p.options)
-		changed = changed || b.pace.slowdown != before.slowdown || b.pace.isPassedOver != before.isPassedOver
+		slowdown, wasPassedOver := b.pace.slowdown, b.pace.isPassedOver
+		b.judgePace(now, &p.options)
+		changed = changed || b.pace.slowdown != slowdown || b.pace.isPassedOver != wasPassedOver
 	}
 	return changed
 }
 
-// meter returns the meter by which the pod is compared with the others.
-func (b *backend) meter() *speed.Meter { return &b.pace.meters[b.model.comparison.kind] }
+// rankedPace is a pod's meter, with the highest pace that chance allows for it.
+type rankedPace struct {
+	atMost float64
+	meter  *paceMeter
+}
 
-// judgePace decides whether the pod is slow, compared with a fast pod.
-func (b *backend) judgePace(now time.Time, fast *backend, o *Options) {
+// judgePace decides whether the pod is slow, by the kind of request for which its comparison with the fast pods is most exact.
+func (b *backend) judgePace(now time.Time, o *Options) {
 	p := &b.pace
-	// A fuller batch slows each of its requests, though much less than in proportion.
-	crowding := math.Sqrt(max(1, p.batch/fast.pace.batch))
-	certain := b.meter().Slowdown(fast.meter()) / crowding
-	likely := b.meter().Pace() / fast.meter().Pace() / crowding
-	isSlow := certain >= slowFrom && !b.meter().IsInDoubt() || p.slowdown > 0 && certain >= slowUntil
+	certain, likely, margin, isInDoubt := 1.0, 1.0, math.Inf(1), false
+	for kind, fast := range b.model.comparison.fast {
+		if meter := &p.kinds[kind]; fast.IsKnown() && meter.Samples() > 0 {
+			if own := meter.speed(); own.MarginWith(fast) < margin {
+				certain, margin, isInDoubt = own.Slowdown(fast), own.MarginWith(fast), meter.IsInDoubt()
+				likely = certain * margin
+			}
+		}
+	}
+	isSlow := certain >= slowFrom && !isInDoubt || p.slowdown > 0 && certain >= slowUntil
 	isNoticeable := isSlow && p.lossAt(likely) > noticeableLoss
 	if !isSlow || !isNoticeable && b.requests.served < manyRequests {
 		p.slowdown, p.isPassedOver = 0, false
@@ -211,16 +211,19 @@ func (b *backend) recordUse(now time.Time) {
 }
 
 // isDueForTrial reports whether req should go to a slow pod, to show whether that has recovered. A long prompt would cost
-// its user more, so it is used only after more requests.
+// its user more, so it is used only after a longer wait.
 func (b *backend) isDueForTrial(now time.Time, req *core.Query) bool {
 	p := &b.pace
 	if p.slowdown == 0 || b.requests.inFlight > 0 || len(req.Tried) > 0 {
 		return false
 	}
-	size := uint64(max(0, req.PromptBytes) / b.model.latency.serviceBytes())
-	gap := min(p.lastUsed.Sub(p.slowSince), max(trialGap, trialDurations*p.duration))
+	size := max(0, req.PromptBytes) / b.model.latency.serviceBytes()
+	age, unused := p.lastUsed.Sub(p.slowSince), now.Sub(p.lastUsed)
+	gap := max(trialGap, trialDurations*p.duration)
 	served := b.model.traffic.completions - p.completions
-	return p.isPromising && size == 0 || served >= trialEvery*(1+size) && now.Sub(p.lastUsed) >= gap
+	isDueByTraffic := served >= trialEvery*uint64(1+size) && unused >= min(age, gap)
+	isDueByTime := served > 0 && unused/time.Duration(1+size) >= max(age, 2*gap)
+	return p.isPromising && size == 0 || isDueByTraffic || isDueByTime
 }
 
 // addSlowPods makes a candidate of each pod in choice.slow that would finish req sooner than the faster pods.

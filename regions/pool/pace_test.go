@@ -128,6 +128,24 @@ func TestOneUserLeavesASlowPodAndFindsItRecovered(t *testing.T) {
 	}
 }
 
+func TestQuietGatewayChecksASlowPodAgain(t *testing.T) {
+	forBothKinds(t, twoPods, func(t *testing.T, d *desk) {
+		everyMinute := func() chat { d.now = d.now.Add(time.Minute); return short() }
+		d.slower["b"] = 10
+		d.ask(6, short)
+		if d.slower["b"] = 1; d.namedSlow() != "b" {
+			t.Fatal("the slow pod was not found")
+		}
+		if got := d.ask(5, everyMinute); d.namedSlow() != "" {
+			t.Errorf("five minutes after its recovery, it is still slow; requests went to %s", got)
+		}
+		d.slower["b"] = 10
+		if got := d.ask(120, everyMinute); strings.Count(got, "b") > 10 {
+			t.Errorf("while it stayed slow for two hours, requests went to %s", got)
+		}
+	})
+}
+
 func TestSizesDoNotMakeAPodSlow(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	varied := func() int { return int(4 * math.Pow(100, rng.Float64())) }

@@ -49,6 +49,7 @@ type backend struct {
 	refusals  refusals      // refusal.go: the requests that the pod has refused as full
 	facts     facts         // facts.go: what the pod reports about itself
 	ejection  ejection      // ejection.go: outlier detection and slow start
+	demands   demands       // work.go: what its requests ask of it
 	pace      pace          // pace.go: whether it is slow
 	size      sizing        // sizing.go: how many requests it gets
 	stall     stall         // stall.go: whether it makes progress

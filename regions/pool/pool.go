@@ -37,7 +37,7 @@ type Pool struct {
 type scratch struct {
 	choice         podChoice
 	rankCandidates []balance.Candidate
-	paces          []float64 // of the pods that comparePacesLocked compares
+	paces          [workKinds][]rankedPace // of the pods that comparePacesLocked compares
 }
 
 // New returns a pool without pods.

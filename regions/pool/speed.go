@@ -6,25 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/core"
-	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
-)
-
-// The extremes between which the cost of a request lies on any hardware.
-const (
-	// While a pod generates one token, it reads between fewestRead and mostRead tokens of a prompt. A prompt of doublingTokens
-	// takes up to twice as long for each token.
-	fewestRead, mostRead = 20, 1000
-	doublingTokens       = 50_000
-
-	// mostOverhead is the most tokens that a pod could generate in the time that any finished request costs it.
-	mostOverhead = 10
-
-	// A full batch adds at most fullBatchCost times the time that a request takes alone. In a large batch, each other request
-	// adds 1/doublingBatch of that time, or more if it holds a long prompt: doublingBytes of those double the time.
-	fullBatchCost = 3
-	doublingBatch = 20
-	doublingBytes = 400_000
 )
 
 const (
@@ -32,30 +14,20 @@ const (
 	// only finished waits counted, the most severe slowdowns would be the last to be noticed.
 	lateToken = 2 * time.Second
 
-	// overdueRun is how many calls in a row must be overdue before their waits so far are taken as samples. One call may
-	// simply have a long response.
-	overdueRun = 8
-
 	// othersMargin is how many times longer than usual a healthy pod may take to read the prompts that are ahead of a
 	// stream. Any further delay counts against the pod's speed.
 	othersMargin = 2
+
+	// anyChance is a sampling error that explains any difference of speed.
+	anyChance = 10 * core.Whole
 )
 
 // modelSpeed measures how fast a model's pods are, so that other regions can be compared with this one.
 type modelSpeed struct {
 	whole speedometer // finished requests
-	start speedometer // first tokens, which show a slowdown long before its requests finish
+	start speedometer // first tokens, which show a slowdown sooner, but also have other causes
 
-	output balance.Mean[int64] // the tokens of a response
-	calls  []*Lease            // the first overdueRun calls, which are not streamed, since the latest call that was served
-}
-
-// newSpeedSample counts a request's work in each of the extreme ways, as the tokens that a pod generates in the same time. overhead
-// is the most work that the request may have caused regardless of its size, and crowding the most by which its batch may have slowed it.
-func newSpeedSample(w workSample, overhead, crowding float64) speedSample {
-	fastReader := 1 + w.prompt/mostRead + w.output
-	slowReader := 1 + w.prompt*(1+w.prompt/doublingTokens)/fewestRead + w.output
-	return speedSample{workSample: w, works: extremes{fastReader, slowReader, (fastReader + overhead) * crowding, (slowReader + overhead) * crowding}}
+	withheld time.Time // when a stream that withheld tokens last ended
 }
 
 // Speed returns the named model's speed, as its status has it.
@@ -68,72 +40,39 @@ func (p *Pool) Speed(name core.ModelName) core.Speed {
 	return core.Speed{}
 }
 
+// startStatus returns the speed of first tokens. If a recent stream has withheld tokens, its margin rules out any comparison.
+func (s *modelSpeed) startStatus(now time.Time) core.Speed {
+	out := s.start.status()
+	if out.IsKnown() && now.Sub(s.withheld) < speedLife {
+		out.Chance, out.Usual = anyChance, 0
+	}
+	return out
+}
+
 // forget discards what was measured, once it no longer describes the pods.
 func (s *modelSpeed) forget() {
 	s.whole.forget()
 	s.start.forget()
-	s.calls = nil
 }
 
 // update publishes what the latest samples show.
 func (s *modelSpeed) update(now time.Time) {
-	s.sampleOverdueCalls(now)
 	s.whole.update(now)
 	s.start.update(now)
 }
 
-// sampleFinished adds the lease's request, which was served, to the samples of the model's speed.
-func (l *Lease) sampleFinished(now time.Time, w workSample) {
-	if !w.mayIncludeWait {
-		l.backend.model.speed.output.Add(now, int64(w.output), l.pool.options.HalfLife)
-		l.sampleWhole(now, w)
-	}
-}
-
-func (l *Lease) sampleWhole(now time.Time, w workSample) {
-	b := l.backend
-	others := float64(max(l.arrival.inFlight, b.load(now))) / float64(max(1, b.workers.scale(1), b.pod.ranks.count()))
-	each := max(fullBatchCost/max(1, float64(l.arrival.slots), others), 1.0/doublingBatch, float64(l.prompt.size.prompt)/doublingBytes)
-	b.model.speed.whole.samples.Add(now, l.by, newSpeedSample(w, mostOverhead, 1+others*each))
-}
-
-// watchCall records the start of the lease's request, which is not streamed.
-func (l *Lease) watchCall() {
-	if s := &l.backend.model.speed; len(s.calls) < overdueRun && !l.mayBeQueued() && !l.arrival.loads {
-		s.calls = append(s.calls, l)
-	}
-}
-
-// endCall records the end of the lease's request. If it was served, the requests that began before it may simply be long.
-func (l *Lease) endCall(end core.End) {
-	s := &l.backend.model.speed
-	if end == core.EndServed && len(s.calls) > 0 && !l.arrival.at.Before(s.calls[0].arrival.at) {
-		s.calls = slices.Delete(s.calls, 0, len(s.calls))
-	}
-	s.calls = slices.DeleteFunc(s.calls, func(call *Lease) bool { return call == l })
-}
-
-// sampleOverdueCalls takes samples from a run of overdue calls, as if they had just finished with responses of the mean size.
-func (s *modelSpeed) sampleOverdueCalls(now time.Time) {
-	due := max(lateToken, overdueFactor*s.whole.usual.Took.Duration(), s.whole.published.Took.Duration())
-	if len(s.calls) < overdueRun || !s.whole.usual.IsKnown() || now.Sub(s.calls[overdueRun-1].arrival.at) < due {
-		return
-	}
-	for _, l := range s.calls {
-		prompt := float64(meter.Estimate(int(l.prompt.size.prompt)))
-		l.sampleWhole(now, workSample{prompt: prompt, output: float64(s.output.Value()), took: now.Sub(l.arrival.at)})
-	}
-}
-
 // sampleSpeed adds the time that the lease's stream has waited for its first token to the samples of the model's speed, at
-// most once for each stream. It skips streams that may be queued inside their pod.
+// most once for each stream. It skips streams that may be queued inside their pod. The wait for a prompt with media shows only
+// whether its sender is typical.
 func (l *Lease) sampleSpeed(now time.Time, waited core.Micros) {
 	s := &l.backend.model.speed.start
 	if l.stream.sampled || l.prompt.unseen == 0 || l.mayBeQueued() {
 		return
 	}
 	l.stream.sampled = true
-	sample := newSpeedSample(workSample{prompt: float64(meter.Estimate(l.prompt.unseen)), took: l.stream.ownShare(waited).Duration()}, 0, 1)
+	w := workSample{prompt: float64(meter.Estimate(l.prompt.unseen)), took: l.stream.ownShare(waited).Duration()}
+	fast, slow := 1+w.prompt/mostRead, 1+l.demand.reading
+	sample := speedSample{workSample: w, works: extremes{fast, slow, fast, slow}, counted: l.demand.hasMedia}
 	// The time that the pod spent on other streams' prompts says nothing about its speed, and is left out. Any delay beyond
 	// what those prompts can explain does count. A short prompt's time is mostly overhead, which streams do not share, so
 	// leaving time out must not feign a faster pod.

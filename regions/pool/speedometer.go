@@ -43,7 +43,7 @@ type extremes [len(core.Speed{}.Paces)]float64
 type speedSample struct {
 	workSample
 	works   extremes
-	counted bool
+	counted bool // the meter has counted it, or must not
 }
 
 // speedometer turns samples into the speed that a region publishes.
@@ -52,13 +52,19 @@ type speedometer struct {
 	atypical []sender.ID // see atypicalSenders
 	sampled  time.Time   // when the latest sample was counted
 
-	meter, shown speed.Meter // now, and as it was published
-	differing    int         // how many of the latest samples have left meter unlike shown
-	mean, latest sizes       // of the samples that meter rests on
+	meter     paceMeter
+	shown     speed.Meter // meter, as it was published
+	differing int         // how many of the latest samples have left meter unlike shown
 
 	published, usual core.Speed
 	changed          time.Time // when published last changed
 	slowSince        time.Time // when the current slowdown began, or zero
+}
+
+// paceMeter measures a pace under each of the extreme ways to count work.
+type paceMeter struct {
+	speed.Meter
+	mean, latest sizes // of the samples that the meter rests on
 }
 
 // sizes holds the logarithms of a sample's work: as the meter counts it, and at the extremes.
@@ -94,9 +100,8 @@ func (s *speedometer) update(now time.Time) {
 // count adds a sample to the meter, and publishes its speed if that clearly differs from the published one.
 func (s *speedometer) count(now time.Time, sample *speedSample) {
 	s.sampled = now
-	s.meter.Add(sample.work(), sample.took)
-	s.addSizes(sample)
-	isFaster := s.shown.Slowdown(&s.meter) > speedChange
+	s.meter.add(sample)
+	isFaster := s.shown.Slowdown(&s.meter.Meter) > speedChange
 	if isFaster || s.meter.Slowdown(&s.shown) > speedChange || s.shown.Margin() > s.meter.Margin()*speedChange {
 		s.differing++
 	} else {
@@ -107,28 +112,33 @@ func (s *speedometer) count(now time.Time, sample *speedSample) {
 	}
 }
 
-// addSizes keeps the mean sizes to the samples that the meter rests on, whose latest is sample.
-func (s *speedometer) addSizes(sample *speedSample) {
-	n := s.meter.Samples()
-	if s.meter.IsFresh() {
-		s.mean = s.latest
+func (s *speedometer) publish(now time.Time) {
+	s.published, s.shown, s.changed, s.differing = s.meter.speed(), s.meter.Meter, now, 0
+}
+
+// add counts a sample, and keeps the mean sizes to the samples that the meter rests on.
+func (m *paceMeter) add(sample *speedSample) {
+	m.Add(sample.work(), sample.took)
+	n := m.Samples()
+	if m.IsFresh() {
+		m.mean = m.latest
 	}
-	s.latest.work = math.Log(sample.work())
-	s.mean.work += (s.latest.work - s.mean.work) / n
+	m.latest.work = math.Log(sample.work())
+	m.mean.work += (m.latest.work - m.mean.work) / n
 	for i, work := range sample.works {
-		s.latest.works[i] = math.Log(work)
-		s.mean.works[i] += (s.latest.works[i] - s.mean.works[i]) / n
+		m.latest.works[i] = math.Log(work)
+		m.mean.works[i] += (m.latest.works[i] - m.mean.works[i]) / n
 	}
 }
 
-func (s *speedometer) publish(now time.Time) {
-	s.shown, s.changed, s.differing = s.meter, now, 0
-	took := s.meter.Pace() * math.Exp(s.mean.work)
-	s.published.Took = max(1, core.MicrosOf(fromSeconds(took)))
-	s.published.Chance = core.Permille(math.Log(s.meter.Margin()) * float64(core.Whole))
-	for i, work := range s.mean.works {
-		s.published.Paces[i] = fromSeconds(took / math.Exp(work))
+// speed returns what the samples show. There must be one.
+func (m *paceMeter) speed() core.Speed {
+	took := m.Pace() * math.Exp(m.mean.work)
+	out := core.Speed{Took: max(1, core.MicrosOf(fromSeconds(took))), Chance: core.Permille(math.Log(m.Margin()) * float64(core.Whole))}
+	for i, work := range m.mean.works {
+		out.Paces[i] = fromSeconds(took / math.Exp(work))
 	}
+	return out
 }
 
 // fromSeconds converts a time, which it keeps between a nanosecond and an hour.
@@ -168,13 +178,22 @@ func (s *speedSample) timeAt(at core.Speed) (least, most time.Duration) {
 	return slices.Min(times[:]), slices.Max(times[:])
 }
 
+// relativeTo returns the sample's time as a multiple of the nearest time that its work may take at a speed, or 1 if that is unknown.
+func (s *speedSample) relativeTo(at core.Speed) float64 {
+	if !at.IsKnown() {
+		return 1
+	}
+	least, most := s.timeAt(at)
+	return float64(s.took) / float64(min(max(s.took, least), most))
+}
+
 // delays returns each sender's recent times, as multiples of the nearest time that is usual for their work.
 func (s *speedometer) delays(now time.Time) map[sender.ID][]float64 {
 	out := map[sender.ID][]float64{}
 	for i := range s.samples {
 		e := &s.samples[i]
-		if least, most := e.Value.timeAt(s.usual); least > 0 && now.Sub(e.At) <= evidenceFor {
-			out[e.By] = append(out[e.By], float64(e.Value.took)/float64(min(max(e.Value.took, least), most)))
+		if s.usual.IsKnown() && now.Sub(e.At) <= evidenceFor {
+			out[e.By] = append(out[e.By], e.Value.relativeTo(s.usual))
 		}
 	}
 	return out

@@ -28,7 +28,7 @@ func (p *Pool) Models(now time.Time, queued map[core.ModelName]int) []core.Model
 		m.currentLedger(now, &p.events, &p.options).Describe(&status)
 		status.Failing = m.health.withheld(now)
 		status.Crashed = m.hasCrashed(now, status.Pods)
-		status.Speed, status.StartSpeed = m.speed.whole.status(), m.speed.start.status()
+		status.Speed, status.StartSpeed = m.speed.whole.status(), m.speed.startStatus(now)
 		if r := p.reserves.byModel[m.name]; p.UsesSpareCapacity(core.ClassLow) {
 			status.LowInFlight = uint32(r.lowInFlight)
 			status.Reserves = now.Before(r.until)

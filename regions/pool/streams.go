@@ -53,6 +53,7 @@ func (s *streams) endPrefill(l *Lease) bool {
 // start counts l's stream as producing tokens, and reports whether it is the newest stream to have had a token.
 func (s *streams) start(l *Lease) (isNewest bool) {
 	l.stream.producing = true
+	l.backend.demands.read += l.demand.reading
 	s.producing++
 	if l.arrival.order < s.lastStarted {
 		return false

@@ -19,17 +19,23 @@ func TestSampleLeavesOutWhatIsNotSpeed(t *testing.T) {
 		change        func(*Lease, *core.Outcome)
 		stream, other workSample
 	}{
-		{"alone", func(*Lease, *core.Outcome) {}, whole, whole},
-		{"without counts", func(_ *Lease, out *core.Outcome) { out.PromptTokens, out.OutputTokens, out.Answer = 0, 0, 404 }, whole, whole},
-		{"queued", queued, afterFirstToken, workSample{prompt: 30_000, output: 101, took: took, mayIncludeWait: true}},
+		{"alone", func(*Lease, *core.Outcome) {}, afterFirstToken, whole},
+		{"without counts", func(_ *Lease, out *core.Outcome) { out.PromptTokens, out.OutputTokens, out.Answer = 0, 0, 404 }, afterFirstToken, whole},
+		{"queued", queued, afterFirstToken, workSample{}},
 		{"loaded", loaded, afterFirstToken, workSample{}},
 		{"perhaps cached", sentBefore, afterFirstToken, workSample{}},
 		{
 			"reported as cached", func(l *Lease, out *core.Outcome) { sentBefore(l, out); out.CachedTokens = 20_000 },
-			workSample{prompt: 10_000, output: 101, took: took}, workSample{prompt: 10_000, output: 101, took: took},
+			afterFirstToken, workSample{prompt: 10_000, output: 101, took: took},
 		},
 		{"loaded and withheld", func(l *Lease, out *core.Outcome) { loaded(l, out); out.Took = ttft + time.Millisecond }, workSample{}, workSample{}},
 		{"resumed", func(_ *Lease, out *core.Outcome) { out.Resumed = true }, workSample{}, workSample{}},
+		{"eight choices", func(l *Lease, out *core.Outcome) { l.demand.choices, out.OutputTokens = 8, 808 }, afterFirstToken, whole},
+		{"choices that take turns", func(l *Lease, _ *core.Outcome) { l.backend.demands.overfull = l.arrival.at }, workSample{}, workSample{}},
+		{"image", func(l *Lease, _ *core.Outcome) { l.demand.hasMedia = true }, afterFirstToken, workSample{}},
+		{"hidden reasoning", func(_ *Lease, out *core.Outcome) { out.Events = 40 }, whole, whole},
+		{"image and hidden reasoning", func(l *Lease, out *core.Outcome) { l.demand.hasMedia, out.Events = true, 40 }, workSample{}, workSample{}},
+		{"slow reader", func(_ *Lease, out *core.Outcome) { out.Blocked = time.Second }, workSample{}, workSample{}},
 	} {
 		for first, want := range map[time.Duration]workSample{ttft: c.stream, 0: c.other} {
 			l := &Lease{
@@ -37,6 +43,7 @@ func TestSampleLeavesOutWhatIsNotSpeed(t *testing.T) {
 				backend: &backend{pod: &pod{}, model: &model{}, requests: requests{ended: 1}},
 				arrival: arrival{at: time.Unix(1, 0), onlyOwn: true},
 				prompt:  prompt{size: requestSize{prompt: 120_000}, unseen: 120_000},
+				demand:  demand{choices: 1},
 				stream:  stream{ttft: core.MicrosOf(first)},
 			}
 			out := core.Outcome{Took: took, Prompt: 120_000, PromptTokens: 30_000, OutputTokens: 101, Answer: 25_000}

@@ -242,6 +242,10 @@ func (a *attempt) addTokens(out *core.Outcome) {
 	out.PromptTokens = int(t.Input)
 	out.CachedTokens = int(t.Cached)
 	out.NoneCached = t.NoneCached
+	out.Blocked = x.w.Blocked()
+	if x.stream != nil {
+		out.Events = x.stream.OutputEvents()
+	}
 	if t.Estimated {
 		t = x.tokens()
 	}

@@ -19,12 +19,12 @@ func TestFailingAndSlowRegionsAreReported(t *testing.T) {
 	in := fleet(10)
 	for _, r := range in.Snapshot.Reports {
 		llama := &r.Status.Models[0]
-		llama.StartSpeed = taking(100_000)
+		llama.StartSpeed, llama.Speed = taking(100_000), taking(1_000_000)
 		switch r.Status.Region {
 		case "eu":
 			llama.Failing, r.Status.Models[1].Failing = core.Whole, core.Whole
 		case "ap":
-			llama.StartSpeed = taking(700_000)
+			llama.StartSpeed, llama.Speed = taking(700_000), taking(7_000_000)
 		}
 	}
 	in.Snapshot = core.NewSnapshot(in.Snapshot.Reports)

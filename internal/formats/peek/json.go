@@ -78,6 +78,8 @@ type Object struct {
 	ContextSize int
 	// Prompts is the number of prompts in "prompt" if that is a list of texts or of lists of tokens.
 	Prompts int
+	// HasMedia reports that the prompt has an image, a sound, a video or a file.
+	HasMedia bool
 	// Adapters holds the distinct names in "lora_path" and "lora_name", which select LoRA adapters.
 	Adapters []string
 

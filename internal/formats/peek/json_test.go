@@ -98,6 +98,24 @@ func TestPromptOfObject(t *testing.T) {
 
 // TestScan checks that the body is reproduced exactly, and that a later duplicate model fails
 // it.
+func TestObjectFindsMedia(t *testing.T) {
+	for members, want := range map[string]bool{
+		`"messages":[{"content":[{"type":"image_url","image_url":{"url":"http://a/b"}}]}]`:   true,
+		`"messages":[{"content":[{"type":"image","source":{"data":"AA"}}]}]`:                 true,
+		`"input":[{"content":[{"type":"input_image","image_url":"http://a/b"}]}]`:            true,
+		`"messages":[{"content":"hi","images":["AA"]}]`:                                      true,
+		`"prompt":"hi","images":["AA"]`:                                                      true,
+		`"messages":[{"content":"hi","images":[]},{"content":"hi","images":null}]`:           false,
+		`"messages":[{"content":[{"type":"text","text":"image_url","image_url":null}]}]`:     false,
+		`"messages":"hi","tools":[{"parameters":{"properties":{"file":{"type":"string"}}}}]`: false,
+	} {
+		var o peek.Object
+		if _, err := o.Write([]byte("{" + members + "}")); err != nil || o.HasMedia != want {
+			t.Errorf("%s: HasMedia is %t; %v", members, o.HasMedia, err)
+		}
+	}
+}
+
 func TestScan(t *testing.T) {
 	fill := strings.Repeat("x", 192<<10)
 	for name, body := range map[string]string{

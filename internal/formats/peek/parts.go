@@ -2,7 +2,8 @@ package peek
 
 import "bytes"
 
-// This file finds the members of content parts by which an engine looks up an image, a sound or a video in its caches.
+// This file finds the content parts that hold an image, a sound or a video, and the members by which an engine looks those up
+// in its caches.
 
 // The members of a content part that name its media.
 const (
@@ -29,15 +30,16 @@ const (
 
 // partFinder is the state of the search.
 type partFinder struct {
-	key partKey // of the value that comes next
+	key     partKey // of the value that comes next
+	isMedia bool    // that value holds media, unless it is null or an empty list
 	// lists and images have a bit per level, which is set for a list of parts, and for the image_url of a part.
 	lists, images uint16
 	found         Member // the member that is being read
 	depth         int    // its level, or 0 if there is none
 }
 
-// seeksParts reports whether a key at the current level may matter to Media.
-func (o *Object) seeksParts() bool { return o.Media != nil && o.depth <= maxPartDepth+1 }
+// seeksParts reports whether a key at the current level may matter to Media or HasMedia.
+func (o *Object) seeksParts() bool { return !o.Triton && o.depth <= maxPartDepth+1 }
 
 // notePartKey classifies the key that has just been captured.
 func (o *Object) notePartKey() {
@@ -48,16 +50,33 @@ func (o *Object) notePartKey() {
 		name = []byte(text)
 	}
 	isInPart := f.lists>>(o.depth-1)&1 == 1
+	f.isMedia = !o.truncated && namesMedia(name, isInPart, o.depth)
 	switch {
 	case o.truncated, f.depth > 0:
 	case string(name) == "content", string(name) == "output", string(name) == "content_parts":
 		f.key = partsKey
+	case o.Media == nil:
 	case string(name) == "image_url" && isInPart:
 		f.key = imageKey
 	case string(name) == MediaID && isInPart:
 		f.key = idKey
 	case string(name) == MediaHash && f.images>>o.depth&1 == 1:
 		f.key = hashKey
+	}
+}
+
+// messageDepth is the nesting level of the members of a chat's message.
+const messageDepth = 3
+
+// namesMedia reports whether a key holds media. Ollama and SGLang have such keys in a message or at the top level.
+func namesMedia(key []byte, isInPart bool, depth int) bool {
+	switch string(key) {
+	case "images", "image_data", "audio_data", "video_data":
+		return depth <= messageDepth
+	case "image_url", "image", "image_embeds", "input_audio", "audio_url", "video_url", "source", "file", "file_id", "file_data", "file_url":
+		return isInPart
+	default:
+		return false
 	}
 }
 
@@ -75,6 +94,9 @@ func (o *Object) followParts(c byte) error {
 		f.found, f.depth = Member{Name: MediaID, Value: o.offset, First: c}, o.depth
 	case f.key == hashKey:
 		f.found, f.depth = Member{Name: MediaHash, Value: o.offset, First: c}, o.depth
+	}
+	if f.isMedia && c != '[' {
+		o.HasMedia, f.isMedia = o.HasMedia || c == '"' || c == '{', false
 	}
 	inner := uint16(1) << (o.depth + 1)
 	f.lists &^= inner

@@ -45,6 +45,8 @@ type Answer interface {
 	Finishing() bool
 	// Usage returns the tokens so far. [Calls] has none, because it counts each inference on its own.
 	Usage() usage.Tokens
+	// OutputEvents returns the number of events so far that had output, or 0 if the response is not relayed event by event.
+	OutputEvents() int
 }
 
 // Listener parses a pod's response.

@@ -136,3 +136,6 @@ func (l *lines) Interrupt(cause string) (out []byte) {
 
 // Usage returns the tokens of the response so far. Input is 0 until the final line.
 func (l *lines) Usage() usage.Tokens { return l.meter.Tokens() }
+
+// OutputEvents implements [Answer].
+func (l *lines) OutputEvents() int { return l.meter.Events() }

@@ -109,11 +109,20 @@ func nullUsage(event []byte) (from, to int) {
 // Usage returns the tokens of the response so far; see [resume.Session.Usage].
 func (e *Events) Usage() usage.Tokens { return e.session.Usage() }
 
+// OutputEvents implements [Answer].
+func (e *Events) OutputEvents() int { return e.session.OutputEvents() }
+
 // Usage returns the tokens of the response so far; see [resume.Session.Usage].
 func (o *Object) Usage() usage.Tokens { return o.gather.Usage() }
 
+// OutputEvents implements [Answer].
+func (*Object) OutputEvents() int { return 0 }
+
 // Usage returns the tokens of the response so far. Input is 0 if the pod has not reported it.
 func (r *relay) Usage() usage.Tokens { return r.progress.meter.Tokens() }
+
+// OutputEvents implements [Answer].
+func (r *relay) OutputEvents() int { return r.progress.meter.Events() }
 
 // meterEvent counts a complete event of the given type.
 func (r *relay) meterEvent(kind string, data []byte) {
@@ -202,3 +211,6 @@ func (c *Calls) chargeLocked(t *streamRequest, abandoned bool) {
 
 // Usage implements [Answer].
 func (*Calls) Usage() usage.Tokens { return usage.Tokens{} }
+
+// OutputEvents implements [Answer].
+func (*Calls) OutputEvents() int { return 0 }

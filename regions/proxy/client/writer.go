@@ -23,7 +23,8 @@ type Writer struct {
 	stall time.Duration
 	Begun bool // the response headers were written
 
-	err atomic.Pointer[error] // first write error
+	err     atomic.Pointer[error] // first write error
+	blocked atomic.Int64          // the total time of all writes
 
 	due   int           // bytes left to write before the time allowance is renewed
 	wait  time.Duration // time left for those bytes
@@ -110,6 +111,9 @@ func (w *Writer) Failed() error {
 	return nil
 }
 
+// Blocked returns how long the finished writes have waited for the client. It may be called during a write.
+func (w *Writer) Blocked() time.Duration { return time.Duration(w.blocked.Load()) }
+
 // LastWrite returns when the latest write began.
 func (w *Writer) LastWrite() time.Time { return w.since }
 
@@ -124,7 +128,9 @@ func (w *Writer) Extend() {
 
 // Lift clears the write deadline.
 func (w *Writer) Lift() {
-	w.wait -= time.Since(w.since)
+	took := time.Since(w.since)
+	w.wait -= took
+	w.blocked.Add(int64(took))
 	_ = w.timer.SetWriteDeadline(time.Time{})
 }
 

@@ -59,12 +59,15 @@ func (w *steadyReader) Write(p []byte) (int, error) {
 
 func TestSteadyReaderGetsALargePart(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		w, part := client.NewWriter(&steadyReader{}, 30*time.Second), make([]byte, 4<<20)
+		w, part, began := client.NewWriter(&steadyReader{}, 30*time.Second), make([]byte, 4<<20), time.Now()
 		if n, err := w.Write(part); n != len(part) || err != nil {
 			t.Errorf("Write: %d bytes, %v", n, err)
 		}
 		if err := w.Send(part); err != nil {
 			t.Errorf("Send: %v", err)
+		}
+		if took := time.Since(began); took == 0 || w.Blocked() != took {
+			t.Errorf("the writes took %v, and were blocked for %v", took, w.Blocked())
 		}
 	})
 }

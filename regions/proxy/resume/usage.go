@@ -34,6 +34,9 @@ func (s *Session) Usage() usage.Tokens {
 	return t
 }
 
+// OutputEvents returns the number of the current pod's events that had output.
+func (s *Session) OutputEvents() int { return s.meter.Events() }
+
 // wholeUsage rewrites the token usage that a continuation reports, so that it describes the client's whole request.
 // input and output are the names of its two counts.
 func (s *Session) wholeUsage(o object, input, output string) []byte {

@@ -63,6 +63,17 @@ func (m *Meter) Event(size int) {
 	}
 }
 
+// Events returns the number of events with output, over all choices.
+func (m *Meter) Events() int {
+	n := m.allEvents
+	for i := range m.choices {
+		if i != m.index {
+			n += m.choices[i].allEvents
+		}
+	}
+	return int(n)
+}
+
 // Accumulate tells the meter that a stream begins in which each event repeats all of the stream's text so far.
 func (m *Meter) Accumulate() { m.cumulative, m.longest = true, 0 }
 
