@@ -27,6 +27,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine/clock"
+	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
 	"github.com/rhumb-lb/rhumb/simulations/engine/network"
 )
 
@@ -39,6 +40,7 @@ type World struct {
 	// use it to compare the simulated gossip with real gossip.
 	gossipOnly bool
 	// Only a site sets these; see [SiteOptions].
+	hardware                         gpu.Hardware // see Variant
 	tunePool                         func(*pool.Options)
 	standalone, isolated, takesTurns bool
 
@@ -80,23 +82,31 @@ func Watch(ctx context.Context, d *simulations.Drill, p Policy, o Observer) (*si
 }
 
 func (f *Files) watch(ctx context.Context, d *simulations.Drill, p Policy, o Observer) (*simulations.Result, error) {
-	w, err := f.newWorld(d, p)
+	w, err := f.newWorld(d, p, gpu.Hardware{})
 	if err != nil {
 		return nil, err
 	}
 	return w.run(ctx, o)
 }
 
+// Variant sets a run of [WatchPaired] apart from others of the same drill.
+type Variant struct {
+	// Draws changes the random choices of the running fleet.
+	Draws uint64
+	// Hardware, unless it is zero, replaces the speed of the drill's pods, which then run step by step.
+	Hardware gpu.Hardware
+}
+
 // WatchPaired is like [Watch], for runs that are compared with each other. Whatever the policy, the drill's seed gives
-// them the same clients, and requests of the same times and sizes. variant changes the draws of the running fleet.
-func WatchPaired(ctx context.Context, d *simulations.Drill, p Policy, o Observer, variant uint64) (*simulations.Result, error) {
-	w, err := new(Files).newWorld(d, p)
+// them the same clients, and requests of the same times and sizes.
+func WatchPaired(ctx context.Context, d *simulations.Drill, p Policy, o Observer, v Variant) (*simulations.Result, error) {
+	w, err := new(Files).newWorld(d, p, v.Hardware)
 	if err != nil {
 		return nil, err
 	}
-	w.rng = rand.New(rand.NewPCG(w.rng.Uint64(), variant))
+	w.rng = rand.New(rand.NewPCG(w.rng.Uint64(), v.Draws))
 	for _, l := range w.loads {
-		l.talkDraws = rand.New(rand.NewPCG(l.rng.Uint64(), variant))
+		l.talkDraws = rand.New(rand.NewPCG(l.rng.Uint64(), v.Draws))
 	}
 	return w.run(ctx, o)
 }
@@ -139,11 +149,11 @@ const settleTime = 15 * time.Second
 const maxResponseTime = 5 * time.Minute
 
 // newWorld builds the fleet, clients and network of a drill, ready to begin.
-func (f *Files) newWorld(d *simulations.Drill, p Policy) (*World, error) {
+func (f *Files) newWorld(d *simulations.Drill, p Policy, hardware gpu.Hardware) (*World, error) {
 	if err := checkFaults(d); err != nil {
 		return nil, err
 	}
-	w := &World{drill: d, policy: p, rng: rand.New(rand.NewPCG(d.Seed, 1)), providers: newProviders(d), byName: map[core.RegionID]*region{}}
+	w := &World{drill: d, policy: p, hardware: hardware, rng: rand.New(rand.NewPCG(d.Seed, 1)), providers: newProviders(d), byName: map[core.RegionID]*region{}}
 	// The fleet starts before the clients. A real director does not answer until every region has had time to
 	// report, because its first plan would send all clients to the first region that it hears from.
 	w.clock = new(clock.StartingAt(-heartbeat.SyncGrace))

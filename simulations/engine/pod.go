@@ -67,6 +67,9 @@ type pod struct {
 // newPod adds a pod of a drill's model.
 func (r *region) newPod(m *simulations.Model, kind gpu.Kind) *pod {
 	spec := PodSpec{ID: core.PodID(fmt.Sprintf("%s-%s-%d", r.spec.Name, m.Name, r.made)), GPU: gpu.New(kind, m.Slots, r.w.clock), Slots: m.Slots}
+	if r.w.hardware.Step > 0 {
+		spec.GPU = gpu.NewServer(gpu.Spec{Replicas: 1, Slots: m.Slots, KV: kind.Room, Hardware: r.w.hardware, Loaded: m.Name}, r.w.clock)
+	}
 	if m.NextBatch {
 		spec.Slots *= 2
 	}

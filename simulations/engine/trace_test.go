@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/simulations"
+	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
 )
 
 // traceDrill returns a drill that replays one request every 200 ms, with 100 tokens in and 40 out.
@@ -65,7 +66,9 @@ func TestMissingTraceFile(t *testing.T) {
 }
 
 // newWorld builds a world that reads its own files.
-func newWorld(d *simulations.Drill, p Policy) (*World, error) { return new(Files).newWorld(d, p) }
+func newWorld(d *simulations.Drill, p Policy) (*World, error) {
+	return new(Files).newWorld(d, p, gpu.Hardware{})
+}
 
 // writeDataFile writes a temporary file and returns its path.
 func writeDataFile(t *testing.T, text string) string {

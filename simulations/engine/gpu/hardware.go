@@ -2,48 +2,45 @@ package gpu
 
 import "time"
 
-// Hardware decides how long a step of continuous batching takes on a [Server].
-type Hardware uint8
+// Hardware holds the parts of the time that a step of continuous batching takes on a [Server]. With the zero value, a step takes
+// [Spec.Step] and [FixedReadTime] for each token that it reads.
+type Hardware struct {
+	Name string
+	// Step is the part that does not depend on the batch.
+	Step time.Duration
+	// A sequence that generates adds Sequence, and Context for each token that it has.
+	Sequence, Context time.Duration
+	// A token of a prompt adds Read, and HundredBefore for each hundred tokens before it.
+	Read, HundredBefore time.Duration
+}
 
-// The kinds of hardware.
-const (
-	FixedSteps Hardware = iota // see Spec.Step
-	H100s                      // Qwen3-Coder-30B-A3B on two H100s: long contexts slow each step
-	DenseH100s                 // a dense 32B model on two H100s
-	Desktop                    // a desktop GPU, which reads prompts slowly
+var (
+	// H100s is Qwen3-Coder-30B-A3B on two H100s, where long contexts slow each step.
+	H100s = Hardware{Name: "H100s", Step: 3 * time.Millisecond, Sequence: 100 * time.Microsecond, Context: 23, Read: 10 * time.Microsecond, HundredBefore: 42}
+	// DenseH100s is a dense 32B model on two H100s.
+	DenseH100s = Hardware{Name: "dense H100s", Step: 14 * time.Millisecond, Sequence: 100 * time.Microsecond, Context: 50, Read: 62 * time.Microsecond}
+	// Desktop is a desktop GPU, which reads prompts slowly.
+	Desktop = Hardware{Name: "desktop", Step: 20 * time.Millisecond, Context: 50, Read: 500 * time.Microsecond}
 )
 
-func (h Hardware) String() string {
-	return [...]string{"fixed steps", "H100s", "dense H100s", "desktop"}[h]
-}
-
-// FixedReadTime is the time in which [FixedSteps] reads one token of a prompt.
+// FixedReadTime is the time in which the zero [Hardware] reads one token of a prompt.
 const FixedReadTime = 100 * time.Microsecond
 
-// EmptyStep returns the part of a step's duration that does not depend on the batch.
-func (h Hardware) EmptyStep() time.Duration { return speeds[h].perStep }
-
-// speed holds the parts of a step's duration.
-type speed struct {
-	perStep time.Duration
-	// A sequence that generates adds perSequence, and perContext for each token that it has.
-	perSequence, perContext time.Duration
-	// A token of a prompt adds perRead, and perHundredBefore for each hundred tokens before it.
-	perRead, perHundredBefore time.Duration
+// ToGenerate returns what a sequence with so many tokens adds to a step in which it generates.
+func (h *Hardware) ToGenerate(context int) time.Duration {
+	return h.Sequence + h.Context*time.Duration(context)
 }
 
-var speeds = [...]speed{
-	FixedSteps: {},
-	H100s:      {perStep: 3 * time.Millisecond, perSequence: 100 * time.Microsecond, perContext: 23, perRead: 10 * time.Microsecond, perHundredBefore: 42},
-	DenseH100s: {perStep: 14 * time.Millisecond, perSequence: 100 * time.Microsecond, perContext: 50, perRead: 62 * time.Microsecond},
-	Desktop:    {perStep: 20 * time.Millisecond, perContext: 50, perRead: 500 * time.Microsecond},
+// ToRead returns what reading so many tokens of a prompt, from the given position on, adds to a step.
+func (h *Hardware) ToRead(tokens, position int) time.Duration {
+	return time.Duration(tokens) * (h.Read + h.HundredBefore*time.Duration(position)/100)
 }
 
 // timeFor returns what a sequence adds to a step in which read tokens of its prompt are read.
-func (s *speed) timeFor(seq *Sequence, read int) time.Duration {
+func (h *Hardware) timeFor(seq *Sequence, read int) time.Duration {
 	position := seq.Prompt + seq.made - seq.toRead
 	if seq.toRead == 0 {
-		return s.perSequence + s.perContext*time.Duration(position)
+		return h.ToGenerate(position)
 	}
-	return time.Duration(read) * (s.perRead + s.perHundredBefore*time.Duration(position)/100)
+	return h.ToRead(read, position)
 }

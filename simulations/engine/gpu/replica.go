@@ -91,15 +91,14 @@ func (r *replica) step() {
 	r.running = slices.DeleteFunc(r.running, r.advance)
 	r.waiting = slices.DeleteFunc(r.waiting, func(s *Sequence) bool { return s.dropped })
 	took, budget := r.schedule(), promptBudget
-	speed := &speeds[r.spec.Hardware]
-	took += speed.perStep
+	took += r.spec.Hardware.Step
 	for _, s := range r.running {
 		part := min(budget, s.toRead)
-		took += speed.timeFor(s, part)
+		took += r.spec.Hardware.timeFor(s, part)
 		s.toRead -= part
 		budget -= part
 	}
-	if r.spec.Hardware == FixedSteps {
+	if r.spec.Hardware.Step == 0 {
 		took += r.stepTime(len(r.running), r.spec.Slots) + time.Duration(promptBudget-budget)*FixedReadTime
 	}
 	if r.stepping = len(r.running) > 0; r.stepping {

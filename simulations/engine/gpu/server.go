@@ -24,7 +24,7 @@ type Spec struct {
 	Replicas, Slots, KV int
 
 	Hardware Hardware
-	// Step is the time for a token on [FixedSteps] with all slots busy. Without continuous batching, it is the time for
+	// Step is the time for a token on the zero [Hardware] with all slots busy. Without continuous batching, it is the time for
 	// a whole sequence whose answer has TypicalAnswer tokens.
 	Step          time.Duration
 	TypicalAnswer int

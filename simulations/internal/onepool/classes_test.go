@@ -30,8 +30,8 @@ type outcome struct {
 // outcomes holds the requests of each class that arrived after the warm-up.
 type outcomes map[class][]outcome
 
-// addRun adds the requests of a run. See [engine.WatchPaired] for variant.
-func (o outcomes) addRun(t *testing.T, drill simulations.Drill, policy engine.Rhumb, variant uint64) outcomes {
+// addRun adds the requests of a run.
+func (o outcomes) addRun(t *testing.T, drill simulations.Drill, policy engine.Rhumb, variant engine.Variant) outcomes {
 	t.Helper()
 	var world *engine.World
 	observer := engine.Observer{

@@ -13,6 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
+	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
 )
 
 var (
@@ -46,24 +47,25 @@ func (v verdict) ratio() float64 { return v.fleet.over(v.full, v.pool) }
 // A trial holds the runs of one fleet so far.
 type trial struct {
 	drills      []simulations.Drill // the same fleet with each seed of its requests
+	hardware    gpu.Hardware
 	fleet, full outcomes
 	pools       map[core.CellID]*poolRuns
 }
 
 // judge returns the verdict on the class of a fleet that fares worst. While that is in doubt, the fleet gets other
 // requests, and all its runs count together.
-func judge(t *testing.T, drill simulations.Drill) verdict {
+func judge(t *testing.T, drill simulations.Drill, hardware gpu.Hardware) verdict {
 	t.Helper()
 	policy := engine.Rhumb{}
 	if *chance {
 		policy = onlyWhenFull
 	}
-	tried := trial{fleet: outcomes{}, full: outcomes{}, pools: map[core.CellID]*poolRuns{}}
+	tried := trial{hardware: hardware, fleet: outcomes{}, full: outcomes{}, pools: map[core.CellID]*poolRuns{}}
 	var verdicts []verdict
 	for len(verdicts) == 0 || verdicts[0].ratio() > doubtfulRatio && len(tried.drills) < mostRuns {
 		tried.drills = append(tried.drills, drill)
-		tried.fleet.addRun(t, drill, policy, 0)
-		tried.full.addRun(t, drill, onlyWhenFull, 1)
+		tried.fleet.addRun(t, drill, policy, engine.Variant{Hardware: hardware})
+		tried.full.addRun(t, drill, onlyWhenFull, engine.Variant{Draws: 1, Hardware: hardware})
 		verdicts = tried.verdicts(t)
 		drill.Seed += 1 << 32
 	}
@@ -102,7 +104,7 @@ func (r *trial) poolAt(t *testing.T, place core.CellID) outcomes {
 	}
 	pool := r.pools[place]
 	for ; pool.count < len(r.drills); pool.count++ {
-		pool.addRun(t, withOnePoolAt(r.drills[pool.count], string(place)), engine.Rhumb{}, 0)
+		pool.addRun(t, withOnePoolAt(r.drills[pool.count], string(place)), engine.Rhumb{}, engine.Variant{Hardware: r.hardware})
 	}
 	return pool.outcomes
 }
@@ -146,7 +148,8 @@ func TestGeneratedFleets(t *testing.T) {
 	}
 	slow, worst, gain := uint64(0), 0.0, 0.0
 	for seed := *firstSeed; seed < *firstSeed+*fleets; seed++ {
-		drill := generateFleet(seed)
+		hardware := generateHardware(seed)
+		drill := generateFleet(seed, hardware)
 		if *show == "drill" {
 			text, err := drill.YAML()
 			if err != nil {
@@ -155,14 +158,14 @@ func TestGeneratedFleets(t *testing.T) {
 			fmt.Fprintf(t.Output(), "%s", text)
 			continue
 		}
-		v := judge(t, drill)
+		v := judge(t, drill, hardware)
 		worst, gain = max(worst, v.ratio()), gain+v.overall/float64(*fleets)
 		if v.ratio() > usualRatio {
 			slow++
 		}
 		if v.ratio() > usualRatio || *show != "" {
-			fmt.Fprintf(t.Output(), "fleet %d: %.2f for %s (mean %.2f against %.2f, p95 %.2f against %.2f, %d of %d failed) | %s\n",
-				seed, v.ratio(), v.class, v.fleet.mean, v.full.mean, v.fleet.p95, v.full.p95, v.fleet.failed, v.fleet.count, describe(drill))
+			fmt.Fprintf(t.Output(), "fleet %d: %.2f for %s (mean %.2f against %.2f, p95 %.2f against %.2f, %d of %d failed) | %s; %s\n",
+				seed, v.ratio(), v.class, v.fleet.mean, v.full.mean, v.fleet.p95, v.full.p95, v.fleet.failed, v.fleet.count, hardware.Name, describe(drill))
 		}
 	}
 	fmt.Fprintf(t.Output(), "%d of %d fleets are over %g, and the worst is %.2f. All users together take %.3f of the time.\n", slow, *fleets, usualRatio, worst, gain)
@@ -173,7 +176,7 @@ func TestGeneratedFleets(t *testing.T) {
 
 func TestGeneratedFleetsAreValid(t *testing.T) {
 	for seed := range uint64(50) {
-		fleet := generateFleet(seed)
+		fleet := generateFleet(seed, generateHardware(seed))
 		pool := withOnePoolAt(fleet, fleet.World.Regions[1].At)
 		if err := errors.Join(fleet.Check(), pool.Check()); err != nil {
 			t.Errorf("fleet %d: %v", seed, err)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
+	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
 )
 
 // The times of a generated fleet. Changes begin between firstChange and lastChange.
@@ -45,12 +46,33 @@ func kindOf(load *simulations.Load) string {
 
 type generator struct {
 	*rand.Rand
-	drill *simulations.Drill
+	drill    *simulations.Drill
+	hardware gpu.Hardware
 }
 
-// generateFleet returns a fleet of two to four regions with unlike pods, links and demand, which change midway.
-func generateFleet(seed uint64) simulations.Drill {
-	g := generator{rand.New(rand.NewPCG(seed, 0)), simulations.DefaultDrill()}
+// fastestReading is how many times faster than it generates the best hardware reads a prompt.
+const fastestReading = 300
+
+// generateHardware returns a GPU that reads 10 to 300 times as fast as it generates. The upper ends of its other ranges were
+// measured with llama.cpp on an H200.
+func generateHardware(seed uint64) gpu.Hardware {
+	g := generator{Rand: rand.New(rand.NewPCG(seed, 1))}
+	percent := func(of time.Duration, low, high float64) time.Duration {
+		return time.Duration(float64(of) * g.between(low, high) / 100)
+	}
+	h := gpu.Hardware{Step: podSpeed.Token}
+	h.Read = time.Duration(float64(h.Step) / g.between(10, fastestReading))
+	h.Sequence = percent(h.Step, 0.5, 17)
+	h.Context = percent(h.Step, 15, 55) / 65_000
+	h.HundredBefore = percent(h.Read, 0.1, 0.4)
+	h.Name = fmt.Sprintf("a step takes %v, and %v more for each stream; a prompt's token takes %v", h.Step, h.Sequence, h.Read)
+	return h
+}
+
+// generateFleet returns a fleet of two to four regions with unlike pods, links and demand, which change midway. Its
+// load suits the hardware, or podSpeed if that is zero.
+func generateFleet(seed uint64, hardware gpu.Hardware) simulations.Drill {
+	g := generator{rand.New(rand.NewPCG(seed, 0)), simulations.DefaultDrill(), hardware}
 	d := g.drill
 	d.Name, d.Seed, d.Warm, d.For = fmt.Sprintf("fleet-%d", seed), seed, fleetWarm, fleetFor
 	g.addRegions()
@@ -138,17 +160,21 @@ func (g generator) addLoads() {
 	base := d.Load[0]
 	base.Fill, base.Answer = 0, simulations.Lengths{Median: 150, Sigma: 0.5}
 	chats, agents, calls := base, base, base
+	long := 1000.0 // scales the long prompts, which nobody sends to hardware that needs minutes for them
+	if h := g.hardware; h.Step > 0 {
+		long = math.Round(500 * float64(h.Step) / float64(h.Read) / fastestReading)
+	}
 	chats.Prompt = simulations.Lengths{Median: 500, Sigma: 0.7}
 	agents.Prompt = simulations.Lengths{Median: 1500, Sigma: 0.5}
-	agents.Shared = simulations.Shared{Prompts: 1 + g.IntN(8), Tokens: 1000 * int(g.between(10, 100)), Turns: 6}
-	calls.Prompt, calls.Streams = simulations.Lengths{Median: 1000 * g.between(1, 20), Sigma: 0.5}, 0
+	agents.Shared = simulations.Shared{Prompts: 1 + g.IntN(8), Tokens: int(long) * int(g.between(10, 100)), Turns: 6}
+	calls.Prompt, calls.Streams = simulations.Lengths{Median: long * g.between(1, 20), Sigma: 0.5}, 0
 	d.Load = []simulations.Load{chats, agents, calls}
 	g.Shuffle(len(d.Load), func(i, j int) { d.Load[i], d.Load[j] = d.Load[j], d.Load[i] })
 	d.Load = d.Load[:min(3, 1+g.IntN(4))]
 	slots := (0.35 + 0.4*g.Float64()) * podSlots * leastCapacity(d)
 	seconds := 0.0
 	for _, load := range d.Load {
-		seconds += secondsInFullBatch(load)
+		seconds += g.secondsInFullBatch(load)
 	}
 	for i := range d.Load {
 		d.Load[i].Rate = math.Round(10*slots/seconds) / 10
@@ -156,8 +182,14 @@ func (g generator) addLoads() {
 }
 
 // secondsInFullBatch returns the mean time that a request takes on a full pod which has cached its shared prefix.
-func secondsInFullBatch(load simulations.Load) float64 {
+func (g generator) secondsInFullBatch(load simulations.Load) float64 {
 	mean := func(l simulations.Lengths) float64 { return l.Median * math.Exp(l.Sigma*l.Sigma/2) }
+	if h := g.hardware; h.Step > 0 {
+		history := load.Shared.Tokens*min(1, load.Shared.Prompts) + int(float64(max(0, load.Shared.Turns-1))/2*(mean(load.Prompt)+mean(load.Answer)))
+		prompt := int(mean(load.Prompt))
+		step := h.Step + podSlots*h.ToGenerate(history+prompt)
+		return podSlots*h.ToRead(prompt, history+prompt/2).Seconds() + mean(load.Answer)*step.Seconds()
+	}
 	first := (podSpeed.First.Seconds() + mean(load.Prompt)*podSpeed.Prompt.Seconds()) * (1 + (podSlots-1)*podSpeed.FirstCrowd)
 	return first + mean(load.Answer)*(podSpeed.Token+(podSlots-1)*podSpeed.Crowd).Seconds()
 }

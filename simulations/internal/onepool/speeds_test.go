@@ -5,6 +5,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
+	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
 )
 
 // runSeeds returns the requests of a drill in testdata, on several seeds together.
@@ -13,7 +14,7 @@ func runSeeds(t *testing.T, name string, policy engine.Rhumb, seeds uint64) outc
 	slowtest.SkipSlow(t, "each drill runs in one goroutine")
 	drill, all := readDrill(t, name), outcomes{}
 	for drill.Seed = 1; drill.Seed <= seeds; drill.Seed++ {
-		all.addRun(t, drill, policy, 0)
+		all.addRun(t, drill, policy, engine.Variant{})
 	}
 	return all
 }
@@ -44,7 +45,7 @@ func TestNoClassIsLeftInASlowOrFullRegion(t *testing.T) {
 		"a few odd samples hide a slowdown":       8025,
 		"a full batch hides most of a slowdown":   9007,
 	} {
-		if v := judge(t, generateFleet(seed)); v.ratio() > usualRatio {
+		if v := judge(t, generateFleet(seed, gpu.Hardware{}), gpu.Hardware{}); v.ratio() > usualRatio {
 			t.Errorf("%s: %s take %.2f times as long as under spillover: full\nfleet %s\nfull  %s", name, v.class, v.ratio(), v.fleet, v.full)
 		}
 	}

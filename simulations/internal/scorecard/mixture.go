@@ -19,7 +19,7 @@ type Mixture struct {
 
 func (m Mixture) String() string {
 	return fmt.Sprintf("seed %d: %d pods, %v, kv %d×%d, cache %v, %s, %d gateways, load %.0f%%, ramp %.0f of %.0f s: %v",
-		m.Seed, len(m.Slots), m.Hardware, m.kv(m.Slots[0]), max(1, m.LargerCaches), m.Cache, m.Event, m.Gateways,
+		m.Seed, len(m.Slots), m.Hardware.Name, m.kv(m.Slots[0]), max(1, m.LargerCaches), m.Cache, m.Event, m.Gateways,
 		100*m.Load, m.Ramp.Seconds(), m.Lasts.Seconds(), m.Traffic)
 }
 
@@ -112,7 +112,7 @@ func (m Mixture) size(t *Traffic, share float64) float64 {
 		t.PerSecond = perSecond / float64(max(1, t.Copies))
 		return perSecond
 	}
-	cycle := t.Pause + 2*time.Duration(t.Answer)*m.Hardware.EmptyStep()
+	cycle := t.Pause + 2*time.Duration(t.Answer)*m.Hardware.Step
 	t.Users = max(1, min(int(perSecond*cycle.Seconds()), int(memory)/t.ownTokens()))
 	return float64(t.Users) / cycle.Seconds()
 }
