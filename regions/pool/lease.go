@@ -73,6 +73,8 @@ func (p *Pool) occupyLocked(now time.Time, b *backend, req *core.Query, cached i
 	l.holdContext(now, req)
 	if req.Streams {
 		l.awaitFirstToken(now, max(0, req.PromptBytes-cached))
+	} else {
+		l.watchCall()
 	}
 	b.stepOutlier(now, verdict.EventTick, &p.options)
 	b.stall.expectPrompt(now, max(l.stream.mostWork, req.PromptBytes), &b.model.latency)
@@ -183,6 +185,7 @@ func (l *Lease) release(now time.Time, out core.Outcome) bool {
 		}
 		l.endStream()
 		l.endDemand()
+		l.endCall(out.End)
 		l.endPrompt(now, &out)
 		l.releaseContext(now, &out)
 		l.rank.release()

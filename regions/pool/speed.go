@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 
@@ -13,6 +14,10 @@ const (
 	// lateToken is the least time that a stream waits for its first token before the wait so far is taken as a sample. If
 	// only finished waits counted, the most severe slowdowns would be the last to be noticed.
 	lateToken = 2 * time.Second
+
+	// overdueRun is how many calls in a row must be overdue before their waits so far are taken as samples. One call may
+	// simply have a long response.
+	overdueRun = 8
 
 	// othersMargin is how many times longer than usual a healthy pod may take to read the prompts that are ahead of a
 	// stream. Any further delay counts against the pod's speed.
@@ -27,7 +32,9 @@ type modelSpeed struct {
 	whole speedometer // finished requests
 	start speedometer // first tokens, which show a slowdown sooner, but also have other causes
 
-	withheld time.Time // when a stream that withheld tokens last ended
+	output   balance.Mean[int64] // the tokens of a response
+	calls    []*Lease            // the first overdueRun calls, which are not streamed, since the latest call that was served
+	withheld time.Time           // when a stream that withheld tokens last ended
 }
 
 // Speed returns the named model's speed, as its status has it.
@@ -53,12 +60,47 @@ func (s *modelSpeed) startStatus(now time.Time) core.Speed {
 func (s *modelSpeed) forget() {
 	s.whole.forget()
 	s.start.forget()
+	s.calls = nil
 }
 
 // update publishes what the latest samples show.
 func (s *modelSpeed) update(now time.Time) {
+	s.sampleOverdueCalls(now)
 	s.whole.update(now)
 	s.start.update(now)
+}
+
+// watchCall records the start of the lease's request, which is not streamed.
+func (l *Lease) watchCall() {
+	isComparable := !l.mayBeQueued() && !l.arrival.loads && !l.demand.hasMedia && l.demand.choices == 1
+	if s := &l.backend.model.speed; len(s.calls) < overdueRun && isComparable {
+		s.calls = append(s.calls, l)
+	}
+}
+
+// endCall records the end of the lease's request. If it was served, the requests that began before it may simply be long.
+func (l *Lease) endCall(end core.End) {
+	s := &l.backend.model.speed
+	if end == core.EndServed && len(s.calls) > 0 && !l.arrival.at.Before(s.calls[0].arrival.at) {
+		s.calls = slices.Delete(s.calls, 0, len(s.calls))
+	}
+	s.calls = slices.DeleteFunc(s.calls, func(call *Lease) bool { return call == l })
+}
+
+// sampleOverdueCalls takes samples from a run of overdue calls, as if they had just finished with responses of the mean size.
+// Otherwise a region whose calls outlast their clients would never show that it is slow. If the responses were merely long, their
+// own samples correct the speed when they end.
+func (s *modelSpeed) sampleOverdueCalls(now time.Time) {
+	due := max(lateToken, overdueFactor*s.whole.usual.Took.Duration(), s.whole.published.Took.Duration())
+	if len(s.calls) < overdueRun || !s.whole.usual.IsKnown() || now.Sub(s.calls[overdueRun-1].arrival.at) < due {
+		return
+	}
+	for _, l := range s.calls {
+		prompt := float64(meter.Estimate(int(l.prompt.size.prompt)))
+		if sample, ok := l.weigh(now, workSample{prompt: prompt, output: float64(s.output.Value()), took: now.Sub(l.arrival.at)}); ok {
+			s.whole.samples.Add(now, l.by, sample)
+		}
+	}
 }
 
 // sampleSpeed adds the time that the lease's stream has waited for its first token to the samples of the model's speed, at

@@ -223,18 +223,24 @@ func TestLateTokensCountBeforeTheyArrive(t *testing.T) {
 	}
 }
 
-// Their responses may simply be long.
-func TestUnfinishedCallsAreNoSlowdown(t *testing.T) {
+func TestOverdueCallsCountBeforeTheyFinish(t *testing.T) {
 	calls := chats
 	calls.streams = false
-	r, _ := settledRegion(t, calls)
-	usual := r.status().Speed
-	for range 10 {
-		r.start(core.Query{Request: core.Request{PromptBytes: 4000}}).Progress().Mark()
-		r.wait(4 * time.Second)
-	}
-	if got := r.status().Speed; got != usual {
-		t.Errorf("the speed is %v, and was %v", got, usual)
+	for _, othersFinish := range []bool{false, true} {
+		r, rng := settledRegion(t, calls)
+		usual := r.status().Speed
+		for i := range 80 {
+			if i < 10 {
+				r.start(core.Query{Request: core.Request{PromptBytes: 4000}}).Progress().Mark()
+			}
+			if othersFinish {
+				r.serveOne(rng, "", calls)
+			}
+			r.wait(time.Second)
+		}
+		if got := r.status().Speed.Slowdown(usual); othersFinish && got != 1 || !othersFinish && got < 2 {
+			t.Errorf("a slowdown of %.1f while ten calls take twelve times as long as usual; others finish: %t", got, othersFinish)
+		}
 	}
 }
 

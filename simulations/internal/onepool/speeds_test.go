@@ -51,6 +51,21 @@ func TestNoClassIsLeftInASlowOrFullRegion(t *testing.T) {
 	}
 }
 
+// The hardware reads slowly, so only the calls that have not finished show in time that one region has become six times slower.
+func TestUsersLeaveASlowRegionOnSteppedHardware(t *testing.T) {
+	slowtest.SkipSlow(t, "each drill runs in one goroutine")
+	const seed = 31029
+	hardware := generateHardware(seed)
+	drill, fleet := generateFleet(seed, hardware), outcomes{}
+	for range 4 {
+		fleet.addRun(t, drill, engine.Rhumb{}, engine.Variant{Hardware: hardware})
+		drill.Seed += 1 << 32
+	}
+	if s := fleet.all(); s.failed > 0 {
+		t.Errorf("requests fail: %s", s)
+	}
+}
+
 func TestWaitsEvenOutWhenAllRegionsAreOverloaded(t *testing.T) {
 	fleet, full := runSeeds(t, "fleet-overload", engine.Rhumb{}, 2).all(), runSeeds(t, "fleet-overload", onlyWhenFull, 2).all()
 	if fleet.firstP95 > 1.1*full.firstP95 || fleet.failed > full.failed {
