@@ -26,12 +26,12 @@ var (
 // FixedReadTime is the time in which the zero [Hardware] reads one token of a prompt.
 const FixedReadTime = 100 * time.Microsecond
 
-// ToGenerate returns what a sequence with so many tokens adds to a step in which it generates.
+// ToGenerate returns the time that a generating sequence adds to a step. context is its number of tokens.
 func (h *Hardware) ToGenerate(context int) time.Duration {
 	return h.Sequence + h.Context*time.Duration(context)
 }
 
-// ToRead returns what reading so many tokens of a prompt, from the given position on, adds to a step.
+// ToRead returns the time that reading part of a prompt adds to a step. The part has that number of tokens, and begins at position.
 func (h *Hardware) ToRead(tokens, position int) time.Duration {
 	return time.Duration(tokens) * (h.Read + h.HundredBefore*time.Duration(position)/100)
 }
