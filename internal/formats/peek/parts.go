@@ -39,7 +39,7 @@ type partFinder struct {
 }
 
 // seeksParts reports whether a key at the current level may matter to Media or HasMedia.
-func (o *Object) seeksParts() bool { return !o.Triton && o.depth <= maxPartDepth+1 }
+func (o *Object) seeksParts() bool { return (o.Media != nil || !o.Triton) && o.depth <= maxPartDepth+1 }
 
 // notePartKey classifies the key that has just been captured.
 func (o *Object) notePartKey() {
