@@ -16,6 +16,7 @@ from functools import partial
 from pathlib import Path
 
 from benchmarks.arguments import positive
+from benchmarks.intervals import LEGEND, paired
 from benchmarks.proxies import PROXIES, Layout, Proxy, deployed_proxies, start_rhumb, wait_for_port
 from benchmarks.shapes import Shape, deployed_shapes, plain_shapes
 from harness.fleet import GRPC_PORT, HTTP_PORT, OPENAI_PORT, POD_PORT, ROOT, Failure, Fleet, open_fleet
@@ -119,15 +120,14 @@ def run(layout: Layout, comparison: Comparison, rounds: int) -> Results:
 
 
 def cost_cell(results: Results, name: str, label: str) -> str:
-    """Formats a median, and the median and range of its ratios to the reference in the same rounds."""
+    """Formats a median, and the ratio to the reference in the same rounds."""
     own, reference = results.costs[name, label], results.costs[REFERENCE, label]
     if not own:
         return "–"
     cell = f"{statistics.median(own):.{0 if min(own) >= 30 else 1}f}"
     if name == REFERENCE or not reference:
         return cell
-    ratios = [a / b for a, b in zip(own, reference, strict=True)]
-    return f"{cell}: {statistics.median(ratios):.2f} ({min(ratios):.2f}–{max(ratios):.2f})"
+    return f"{cell}: {paired(zip(own, reference, strict=True))}"
 
 
 def latency_cell(results: Results, name: str, label: str) -> str:
@@ -144,7 +144,7 @@ def print_table(header: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
 def report(results: Results, comparison: Comparison) -> None:
     names, shapes = comparison.proxies, comparison.shapes
     print(f"{comparison.title}.")
-    print(f"CPU µs per token or request, and MiB. After the colon is the ratio to {REFERENCE}: median and range.")
+    print(f"Median CPU µs per token or request, and MiB. After the colon is the ratio to {REFERENCE}. {LEGEND}")
     labels = [*shapes, MEMORY]
     print_table(["Proxy", *labels], [[name, *(cost_cell(results, name, label) for label in labels)] for name in names])
     if labels := [label for label, shape in shapes.items() if shape.timed]:
