@@ -38,7 +38,7 @@ def parse_options() -> argparse.Namespace:
     add("--later-link", type=Link.parse, metavar="RATE,LOSS", help="the same from the end of the warm-up")
     add("--slowdown", type=Slowdown.parse, metavar="REGION,FACTOR", help="slows pods from the end of the warm-up")
     add("--unstreamed", type=parse_share, default=0, metavar="SHARE", help="of the sessions, which do not stream")
-    add("--seeds", type=int, nargs="+", default=[1], help="each selects the requests of one run")
+    add("--seeds", type=int, nargs="+", default=[1, 2], help="each selects the requests of one run")
     add("--seconds", type=positive, default=270, help="length of a load")
     add("--together", type=positive, default=2, help="how many loads run at once")
     add("--traces", type=list_traces, default=[], help="a folder of WEKA's conversations, instead of generated ones")
@@ -59,9 +59,9 @@ def run_races(options: argparse.Namespace) -> Iterator[Run]:
     options.results.mkdir(parents=True, exist_ok=True)
     starts = range(0, len(options.loads), options.together)
     batches = [options.loads[start : start + options.together] for start in starts]
-    for seed, situation, loads in itertools.product(options.seeds, options.situations, batches):
+    for seed, situation, loads in itertools.product(dict.fromkeys(options.seeds), options.situations, batches):
         print(f"Running {situation} with {', '.join(loads)}, seed {seed}", file=sys.stderr)
-        with open_fleet(options.rhumb, "-".join(["regions", situation, *loads])) as fleet:
+        with open_fleet(options.rhumb, "-".join(["regions", situation, *loads, str(seed)])) as fleet:
             runs = Race(fleet, situation, loads, seed, options).run()
         for run in runs:
             run.save(options.results)
@@ -100,7 +100,10 @@ def main() -> None:
             sys.exit(f"{run.name} is given twice: a verdict takes one run of each situation, load and seed")
         print(report.format_run(run), flush=True)
         runs[run.name] = run
-    sys.exit(judge(list(runs.values())))
+    finished = list(runs.values())
+    if cases := verdict.group(finished):
+        print(report.format_ratios(cases))
+    sys.exit(judge(finished))
 
 
 if __name__ == "__main__":

@@ -17,7 +17,7 @@ from benchmarks.regions.rivals import GeoLane, ServeLane, SMGLane
 from benchmarks.regions.situations import DRAIN, FAULT_END, LOSS, REGIONS, SITUATIONS, TROUBLED_REGION, WARM_UP_END
 from benchmarks.routing.machine import idle_seconds
 from benchmarks.routing.race import SETTLE_SECONDS
-from benchmarks.routing.results import Request, p99
+from benchmarks.routing.results import Request, percentile
 from harness.fleet import Fleet
 from suites.caches import conversations
 
@@ -137,6 +137,6 @@ class Race:
             routers={lane.router: summarize(lane.name, requests[lane], warm_up) for lane in lanes},
             conditions=str(self.conditions),
             cpu_busy=cpu_busy,
-            late_p99=p99([request["late"] for lane in lanes for request in requests[lane]]),
+            late_p99=percentile([request["late"] for lane in lanes for request in requests[lane]], 99),
             missing_tokens=sum(lane.count_missing_tokens() for lane in lanes if isinstance(lane, GeoLane)),
         )

@@ -1,7 +1,11 @@
 """Formats the results of a race as Markdown."""
 
-from benchmarks.regions.results import Figures, Run, Users
-from benchmarks.routing.report import table
+from benchmarks.intervals import LEGEND
+from benchmarks.regions.results import FLEET, Figures, Run, Users
+from benchmarks.regions.verdict import Case, overall_ratio
+from benchmarks.routing.report import TIMES, join_sections, table
+
+COMPARED = ("duration", "ttft_p50", "ttft_p99")
 
 
 def format_cells(router: str, figures: Figures) -> dict[str, str]:
@@ -46,4 +50,20 @@ def format_run(run: Run) -> str:
     classes.sort(key=lambda row: row["Users"])
     subject = ", ".join(filter(None, (run.situation, run.load, run.conditions)))
     title = f"### {subject}, seed {run.seed} (CPUs {run.cpu_busy:.0%} busy)"
-    return "\n\n".join([title, *map(format_table, filter(None, (routers, classes)))]) + "\n"
+    return join_sections(title, *map(format_table, filter(None, (routers, classes))))
+
+
+def format_ratios(cases: list[Case]) -> str:
+    others = list(dict.fromkeys(name for case in cases for run in case.runs for name in run.routers if name != FLEET))
+    rows = [
+        [case.name, router, *(str(case.ratio(figure, router)) for figure in COMPARED)]
+        for case in cases
+        for router in filter(case.shared_with, others)
+    ]
+    if len(cases) > 1:
+        for router in others:
+            ratios = [overall_ratio(cases, figure, router) for figure in COMPARED]
+            if all(ratios):
+                rows.append(["Geometric mean", router, *map(str, ratios)])
+    header = ["Situation and load", "Ratio to", *(TIMES[figure] for figure in COMPARED)]
+    return join_sections("### The fleet against the other routers", LEGEND, table(header, rows)) if rows else ""

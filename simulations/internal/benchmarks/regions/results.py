@@ -6,7 +6,7 @@ from pathlib import Path
 from statistics import mean, median
 from typing import NamedTuple, Self
 
-from benchmarks.routing.results import Request, p99
+from benchmarks.routing.results import Request, percentile
 from harness.fleet import Failure
 
 FLEET = "fleet"
@@ -64,18 +64,14 @@ def count_errors(requests: list[Request]) -> int:
     return sum(bool(request["error"]) for request in requests)
 
 
-def p95(values: list[float]) -> float:
-    return sorted(values)[len(values) * 95 // 100]
-
-
 def summarize_users(requests: list[Request]) -> Users:
     durations = [request["duration"] + FAILURE_SECONDS * bool(request["error"]) for request in requests]
     return Users(
         requests=len(requests),
         errors=count_errors(requests),
         duration=mean(durations),
-        duration_p95=p95(durations),
-        ttft_p95=p95([request["ttft"] for request in requests]),
+        duration_p95=percentile(durations, 95),
+        ttft_p95=percentile([request["ttft"] for request in requests], 95),
         away=mean(request["region"] not in ("", request["home"]) for request in requests),
     )
 
@@ -97,7 +93,7 @@ def summarize(lane: str, requests: list[Request], warm_up: float) -> Figures:
     return Figures(
         duration=mean(request["duration"] for request in served),
         ttft_p50=median(request["ttft"] for request in served),
-        ttft_p99=p99([request["ttft"] for request in served]),
+        ttft_p99=percentile([request["ttft"] for request in served], 99),
         hit_rate=sum(request["cached_tokens"] for request in finished) / prompt_tokens,
         away=mean(request["region"] != request["home"] for request in finished),
         moved=share_moved(requests, warm_up),

@@ -1,12 +1,24 @@
-"""Tests the verdict of the race across regions."""
+"""Tests the verdict and the report of the race across regions."""
 
 import unittest
 from dataclasses import replace
 from typing import Any
 
-from benchmarks.regions import verdict
+from benchmarks.regions import report, verdict
 from benchmarks.regions.loads import LOADS
-from benchmarks.regions.results import FLEET, FULL, GEO, PREVIOUS, SERVE, SMG, Figures, Run, share_moved, summarize
+from benchmarks.regions.results import (
+    FLEET,
+    FULL,
+    GEO,
+    PREVIOUS,
+    SERVE,
+    SMG,
+    Figures,
+    Run,
+    Users,
+    share_moved,
+    summarize,
+)
 from benchmarks.regions.situations import SITUATIONS
 
 USUAL = Figures(duration=10, ttft_p50=1, ttft_p99=5, hit_rate=1, away=0, moved=0, requests=900, errors=0, unfinished=0)
@@ -52,6 +64,22 @@ class VerdictTest(unittest.TestCase):
     def test_seeds_are_averaged(self) -> None:
         self.assertEqual(shortfalls(make_run("big", duration=12), make_run("big", seed=2, duration=9)), "")
 
+    def test_a_shortfall_has_its_interval(self) -> None:
+        runs = [make_run("big", seed=seed, duration=duration) for seed, duration in enumerate((10, 20, 40))]
+        self.assertIn("duration against smg: 2.000 (0.357 to 11.192), want", shortfalls(*runs))
+        self.assertIn("duration against smg: 2.000 (one run, no interval), want", shortfalls(runs[1]))
+
+    def test_report_of_ratios(self) -> None:
+        runs = [make_run("even", seed=seed, ttft_p99=ttft) for seed, ttft in enumerate((5, 10, 20))]
+        runs += [make_run("loss", seed=seed, duration=40) for seed in range(3)]
+        runs.append(replace(make_run("skew", duration=99), conditions="link=5Mbit,1%"))
+        text = report.format_ratios(verdict.group(runs))
+        same = "1.00 (1.00 to 1.00)"
+        for router in (SMG, GEO, SERVE, PREVIOUS):
+            self.assertIn(f"| even, agents | {router} | {same} | {same} | 2.00 (0.36 to 11.19) |", text)
+            self.assertIn(f"| Geometric mean | {router} | 2.00 (2.00 to 2.00) | {same} | 1.41 (0.60 to 3.35) |", text)
+        self.assertIn("| skew, agents link=5Mbit,1% | smg | 9.90 (one run, no interval) |", text)
+
     def test_errors_in_a_loss_may_differ_by_chance(self) -> None:
         for errors, fails in ((70, False), (75, True)):
             run = make_run("loss", errors=errors)
@@ -82,6 +110,17 @@ class VerdictTest(unittest.TestCase):
         for fleet, fails in cases:
             run = Run("skew", "chats", 1, {FLEET: fleet, FULL: figures(0)}, conditions="link=5Mbit,1%")
             self.assertEqual("duration_p95 of chats in eu against full" in shortfalls(run), fails)
+
+    def test_a_class_counts_against_the_slower_of_full_and_serve(self) -> None:
+        def figures(duration: float) -> Figures:
+            return replace(USUAL, classes={"chats in eu": Users(100, 0, duration, 1, 1, 0)})
+
+        def judge(serve: float) -> str:
+            routers = {FLEET: figures(12), FULL: figures(10), SERVE: figures(serve)}
+            return shortfalls(*(Run("skew", "chats", seed, routers) for seed in (1, 2)))
+
+        self.assertEqual(judge(11), "")
+        self.assertIn("duration of chats in eu against full: 1.200 (1.200 to 1.200)", judge(9))
 
     def test_missing_runs_are_named(self) -> None:
         runs = make_all_runs()

@@ -1,10 +1,11 @@
-"""Judges the fleet by its figures, averaged over the seeds of each situation and load."""
+"""Judges the fleet over the seeds of each situation and load. Ratios count with their geometric mean."""
 
 import math
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from statistics import fmean, geometric_mean
+from statistics import fmean
 
+from benchmarks.intervals import Ratio, overall, paired
 from benchmarks.regions.loads import LOADS
 from benchmarks.regions.results import FLEET, FULL, GEO, PREVIOUS, SERVE, SMG, Run
 from benchmarks.regions.situations import LOSS, SITUATIONS
@@ -30,18 +31,26 @@ MAX_UNTOKENIZED = 0.01
 @dataclass(frozen=True)
 class Bound:
     subject: str
-    value: float
+    value: Ratio | float
     limit: float
+
+    @property
+    def is_exceeded(self) -> bool:
+        return (self.value.mean if isinstance(self.value, Ratio) else self.value) > self.limit
 
 
 @dataclass(frozen=True)
 class Case:
-    """The runs of one situation and load, under the same conditions."""
+    """The runs of one situation and load, under the same conditions, in the order of their seeds."""
 
     situation: str
     load: str
     conditions: str
     runs: list[Run]
+
+    @property
+    def name(self) -> str:
+        return f"{self.situation}, {self.load} {self.conditions}".strip()
 
     @property
     def is_mixed(self) -> bool:
@@ -51,11 +60,10 @@ class Case:
         return [run for run in self.runs if router in run.routers]
 
     def mean(self, figure: str) -> float:
-        return average(self.runs, FLEET, figure)
+        return fmean(getattr(run.routers[FLEET], figure) for run in self.runs)
 
-    def ratio(self, figure: str, router: str) -> float:
-        runs = self.shared_with(router)
-        return average(runs, FLEET, figure) / average(runs, router, figure)
+    def ratio(self, figure: str, router: str) -> Ratio:
+        return compare(figure, [(run.routers[FLEET], run.routers[router]) for run in self.shared_with(router)])
 
     def bound_errors(self, router: str) -> Bound:
         """Allows for chance in the difference of two Poisson counts."""
@@ -64,13 +72,19 @@ class Case:
         return Bound(f"errors against {router}", own, other + CHANCE_DEVIATIONS * math.sqrt(own + other))
 
 
-def average(runs: list[Run], router: str, figure: str) -> float:
-    return fmean(getattr(run.routers[router], figure) for run in runs)
+def compare(figure: str, pairs: Iterable[tuple[object, object]]) -> Ratio:
+    return paired((getattr(own, figure), getattr(other, figure)) for own, other in pairs)
+
+
+def overall_ratio(cases: list[Case], figure: str, router: str) -> Ratio | None:
+    """Returns the ratio over the cases that have the router, and no special conditions."""
+    ratios = [case.ratio(figure, router) for case in cases if case.shared_with(router) and not case.conditions]
+    return overall(ratios) if ratios else None
 
 
 def group(runs: list[Run]) -> list[Case]:
     groups: dict[tuple[str, str, str], list[Run]] = {}
-    for run in runs:
+    for run in sorted(runs, key=lambda run: run.seed):
         if FLEET in run.routers:
             groups.setdefault((run.situation, run.load, run.conditions), []).append(run)
     return [Case(*key, own) for key, own in groups.items()]
@@ -81,15 +95,13 @@ def list_class_bounds(case: Case) -> Iterator[Bound]:
     runs = case.shared_with(FULL)
     yardsticks = [router for router in (FULL, SERVE) if all(router in run.routers for run in runs)]
     for name in sorted({name for run in runs for name in run.routers[FLEET].classes}):
-        own, *others = (
-            [run.routers[router].classes[name] for run in runs if name in run.routers[router].classes]
-            for router in (FLEET, *yardsticks)
-        )
-        if sum(users.requests for users in own) < MIN_CLASS_REQUESTS:
+        seeds = [{router: figures.classes.get(name) for router, figures in run.routers.items()} for run in runs]
+        if sum(users.requests for seed in seeds if (users := seed[FLEET])) < MIN_CLASS_REQUESTS:
             continue
+        pairs = [[(seed[FLEET], seed[other]) for seed in seeds if seed[FLEET] and seed[other]] for other in yardsticks]
         for figure in ("duration", "duration_p95"):
-            mine, *theirs = (fmean(getattr(users, figure) for users in seeds) for seeds in (own, *others))
-            yield Bound(f"{figure} of {name} against full", mine / max(theirs), MAX_CLASS_RATIO)
+            ratio = min((compare(figure, own) for own in pairs if own), key=lambda ratio: ratio.mean)
+            yield Bound(f"{figure} of {name} against full", ratio, MAX_CLASS_RATIO)
 
 
 def list_bounds(case: Case) -> Iterator[Bound]:
@@ -126,25 +138,24 @@ def is_complete(cases: list[Case]) -> bool:
 
 
 def list_overall_bounds(cases: list[Case]) -> Iterator[Bound]:
-    cases = [case for case in cases if not case.conditions]
-    if ratios := [case.ratio("duration", PREVIOUS) for case in cases if case.shared_with(PREVIOUS)]:
-        yield Bound("duration against previous", geometric_mean(ratios), MAX_PREVIOUS_RATIO)
+    if ratio := overall_ratio(cases, "duration", PREVIOUS):
+        yield Bound("duration against previous", ratio, MAX_PREVIOUS_RATIO)
     for figure, limit in MAX_OVERALL_RATIOS.items():
-        if ratios := [case.ratio(figure, SMG) for case in cases if case.shared_with(SMG)]:
-            yield Bound(f"{figure} against smg", geometric_mean(ratios), limit)
+        if ratio := overall_ratio(cases, figure, SMG):
+            yield Bound(f"{figure} against smg", ratio, limit)
 
 
 def find_shortfalls(runs: list[Run]) -> Iterator[str]:
     cases = group(runs)
-    scopes = {f"{case.situation}, {case.load} {case.conditions}".strip(): list_bounds(case) for case in cases}
+    scopes = {case.name: list_bounds(case) for case in cases}
     if is_complete(cases):
         scopes["overall"] = list_overall_bounds(cases)
     ratios = [case.ratio("ttft_p99", SMG) for case in cases if case.is_mixed and case.shared_with(SMG)]
     if len(ratios) == len(MIXED_SITUATIONS):
-        scopes["mixed"] = iter([Bound("ttft_p99 against smg", geometric_mean(ratios), MAX_MIXED_TTFT_RATIO)])
+        scopes["mixed"] = iter([Bound("ttft_p99 against smg", overall(ratios), MAX_MIXED_TTFT_RATIO)])
     for scope, bounds in scopes.items():
         for bound in bounds:
-            if bound.value > bound.limit:
+            if bound.is_exceeded:
                 yield f"{scope}: {bound.subject}: {bound.value:.3f}, want at most {bound.limit:.2f}"
 
 

@@ -7,7 +7,7 @@ import time
 from benchmarks.routing import lanes, loads, machine, model
 from benchmarks.routing.mocker import Lane
 from benchmarks.routing.prompts import Call
-from benchmarks.routing.results import Request, Run, p99, summarize
+from benchmarks.routing.results import Request, Run, percentile, summarize
 from harness.fleet import ROOT, Failure, Fleet
 from harness.launch import count_missing_tokens
 
@@ -16,11 +16,11 @@ SETTLE_SECONDS = 2  # for gossip
 REQUESTS_FILE = "requests.log"  # named so that it is kept with the logs
 
 
-def start_replay(fleet: Fleet, started: list[Lane], calls: list[Call], options: argparse.Namespace) -> None:
+def start_replay(fleet: Fleet, started: list[Lane], calls: list[Call], seed: int, options: argparse.Namespace) -> None:
     speed = options.speed
     plan = {
         "lanes": [lane.urls for lane in started],
-        "seed": options.seed,
+        "seed": seed,
         "length": options.seconds / speed,
         "drain": DRAIN_SECONDS / speed,
         "calls": [
@@ -50,8 +50,8 @@ def sending_seconds(calls: list[Call], seconds: float) -> float:
     return seconds if follows_answers else min(seconds, calls[-1].at)
 
 
-def run(fleet: Fleet, load: str, options: argparse.Namespace) -> Run:
-    calls = loads.build(load, options.traces, options.pods, options.seconds, options.seed)
+def run(fleet: Fleet, load: str, seed: int, options: argparse.Namespace) -> Run:
+    calls = loads.build(load, options.traces, options.pods, options.seconds, seed)
     model.write(fleet.folder, options.speed)
     ranks = loads.LOADS[load].ranks
     if options.pods % ranks:
@@ -59,12 +59,12 @@ def run(fleet: Fleet, load: str, options: argparse.Namespace) -> Run:
     started = lanes.start(fleet, options.routers, options.pods, ranks, options.previous)
     time.sleep(SETTLE_SECONDS)
     fallbacks_before = count_fallbacks(started)
-    start_replay(fleet, started, calls, options)
+    start_replay(fleet, started, calls, seed, options)
     usage = machine.watch(fleet, sending_seconds(calls, options.seconds) / options.speed)
     requests = dict(zip(options.routers, finish_replay(fleet), strict=True))
     return Run(
         load=load,
-        seed=options.seed,
+        seed=seed,
         pods=options.pods,
         seconds=options.seconds,
         speed=options.speed,
@@ -72,6 +72,6 @@ def run(fleet: Fleet, load: str, options: argparse.Namespace) -> Run:
         load_average=usage.load_average,
         cpu_busy=usage.cpu_busy,
         cores=usage.cores,
-        late_p99=options.speed * p99([request["late"] for own in requests.values() for request in own]),
+        late_p99=options.speed * percentile([request["late"] for own in requests.values() for request in own], 99),
         missing_tokens=count_fallbacks(started) - fallbacks_before,
     )

@@ -1,11 +1,13 @@
 """Reduces the requests of a race to figures, and stores them."""
 
 import json
+from collections.abc import Iterable
 from dataclasses import asdict, dataclass
 from pathlib import Path
-from statistics import mean
+from statistics import geometric_mean, mean, median
 from typing import Any, Self
 
+from benchmarks.intervals import Ratio, paired
 from harness.fleet import Failure
 
 WARM_UP_SHARE = 0.25
@@ -14,8 +16,8 @@ WARM_UP_SHARE = 0.25
 Request = dict[str, Any]
 
 
-def p99(values: list[float]) -> float:
-    return sorted(values)[len(values) * 99 // 100]
+def percentile(values: list[float], percent: int) -> float:
+    return sorted(values)[len(values) * percent // 100]
 
 
 @dataclass(frozen=True)
@@ -24,6 +26,8 @@ class Figures:
 
     hit_rate: float
     duration: float
+    ttft_p50: float
+    ttft_p90: float
     ttft_p99: float
     requests: int
     errors: int
@@ -36,10 +40,13 @@ def summarize(router: str, requests: list[Request], seconds: float, speed: float
     prompt_tokens = sum(request["prompt_tokens"] for request in served)
     if not prompt_tokens:
         raise Failure(f"{router} finished none of {len(measured)} requests")
+    ttfts = [speed * request["ttft"] for request in served]
     return Figures(
         hit_rate=sum(request["cached_tokens"] for request in served) / prompt_tokens,
         duration=speed * mean(request["duration"] for request in served),
-        ttft_p99=speed * p99([request["ttft"] for request in served]),
+        ttft_p50=median(ttfts),
+        ttft_p90=percentile(ttfts, 90),
+        ttft_p99=percentile(ttfts, 99),
         requests=len(measured),
         errors=len(measured) - len(served),
         unfinished=sum(request["unfinished"] for request in served),
@@ -48,7 +55,7 @@ def summarize(router: str, requests: list[Request], seconds: float, speed: float
 
 @dataclass(frozen=True)
 class Run:
-    """The race on one load."""
+    """The race on one load and seed."""
 
     load: str
     seed: int
@@ -62,11 +69,49 @@ class Run:
     late_p99: float  # how late the client sent its requests, in the engine's time
     missing_tokens: int
 
-    def save(self, path: Path) -> None:
-        path.write_text(json.dumps(asdict(self), indent=2))
+    @property
+    def name(self) -> str:
+        return f"{self.load}-{self.seed}"
+
+    @property
+    def settings(self) -> str:
+        return f"{self.pods} simulated pods, {self.seconds:g} s at speed {self.speed:g}"
+
+    def save(self, folder: Path) -> None:
+        (folder / f"{self.name}.json").write_text(json.dumps(asdict(self), indent=2))
 
     @classmethod
     def read(cls, path: Path) -> Self:
         fields = json.loads(path.read_text())
         fields["routers"] = {name: Figures(**figures) for name, figures in fields["routers"].items()}
         return cls(**fields)
+
+
+@dataclass(frozen=True)
+class Series:
+    """The runs of one load, in the order of their seeds."""
+
+    load: str
+    runs: list[Run]
+
+    @property
+    def routers(self) -> list[str]:
+        return list(dict.fromkeys(name for run in self.runs for name in run.routers))
+
+    def values(self, router: str, figure: str) -> list[float]:
+        return [getattr(run.routers[router], figure) for run in self.runs if router in run.routers]
+
+    def mean(self, router: str, figure: str) -> float:
+        return geometric_mean(self.values(router, figure))
+
+    def pairs(self, router: str, rival: str, figure: str) -> list[tuple[float, float]]:
+        """Returns the figures of two routers in the runs that have both."""
+        return [
+            (getattr(run.routers[router], figure), getattr(run.routers[rival], figure))
+            for run in self.runs
+            if router in run.routers and rival in run.routers
+        ]
+
+    def ratios(self, router: str, rivals: Iterable[str], figure: str) -> dict[str, Ratio]:
+        """Returns the ratio to each of the rivals that ran beside the router."""
+        return {rival: paired(pairs) for rival in rivals if (pairs := self.pairs(router, rival, figure))}
