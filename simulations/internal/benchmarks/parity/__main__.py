@@ -9,11 +9,12 @@ import signal
 import sys
 import time
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ProcessPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 
+from benchmarks.arguments import positive
 from benchmarks.parity import restarts
 from benchmarks.parity.loads import Target
 from benchmarks.parity.report import CANDIDATE, PREVIOUS, REFERENCE, Request, Runs, goal_table, shortfalls, table
@@ -105,9 +106,9 @@ def measure_restarts(fleet: Fleet, row: Row, layouts: Mapping[str, Layout], bina
     return send_load(fleet, row, targets, restarters)
 
 
-def measure(name: str, proxies: Sequence[str], binaries: Mapping[str, Path]) -> Runs:
+def measure(name: str, round_number: int, proxies: Sequence[str], binaries: Mapping[str, Path]) -> Runs:
     row = ROWS[name]
-    with open_fleet(next(iter(binaries.values())), f"parity/{name}") as fleet:
+    with open_fleet(next(iter(binaries.values())), f"parity/{name}-{round_number}") as fleet:
         layouts = start_pods(fleet, row, proxies)
         if row.restarts:
             return measure_restarts(fleet, row, layouts, binaries)
@@ -125,21 +126,39 @@ def print_progress(name: str, runs: Runs) -> None:
         print(f"{name}, {proxy}: {len(requests)} requests, {errors.total()} failed{cause}", file=sys.stderr)
 
 
-def check_goals(names: Sequence[str], proxies: Sequence[str], binaries: Mapping[str, Path]) -> list[str]:
-    """Runs rows with goals side by side, prints their table, and returns the goals that this build misses."""
-    with ProcessPoolExecutor(len(names), multiprocessing.get_context("fork"), die_with_parent) as pool:
-        running = {name: pool.submit(measure, name, proxies, binaries) for name in names}
+def measure_round(
+    names: Sequence[str], number: int, proxies: Sequence[str], binaries: Mapping[str, Path]
+) -> Iterator[tuple[str, Runs]]:
+    """Runs each row once. Those with goals come last, side by side."""
+    with_goals = [name for name in names if ROWS[name].goals]
     for name in names:
-        print_progress(name, running[name].result())
-    results = [(name, goal, running[name].result()) for name in names for goal in ROWS[name].goals]
-    print("\n" + goal_table(results, proxies), flush=True)
-    return [f"FAIL: {name}, {goal.name}" for name, goal, runs in results if CANDIDATE in runs and not goal.is_met(runs)]
+        if name not in with_goals:
+            yield name, measure(name, number, proxies, binaries)
+    if with_goals:
+        with ProcessPoolExecutor(len(with_goals), multiprocessing.get_context("fork"), die_with_parent) as pool:
+            running = {name: pool.submit(measure, name, number, proxies, binaries) for name in with_goals}
+        for name, future in running.items():
+            yield name, future.result()
+
+
+def print_tables(results: Mapping[str, Sequence[Runs]], compared: Sequence[str]) -> None:
+    if plain := {name: rounds for name, rounds in results.items() if not ROWS[name].goals}:
+        print(table(plain, compared, {name: ROWS[name].seconds for name in plain}), flush=True)
+    if goals := [(name, goal, rounds) for name, rounds in results.items() for goal in ROWS[name].goals]:
+        print("\n" + goal_table(goals, [REFERENCE, *compared]), flush=True)
+
+
+def judge(row: Row, rounds: Sequence[Runs]) -> list[str]:
+    if row.goals:
+        return [goal.name for goal in row.goals if not goal.is_met(rounds)]
+    return [] if row.proxy_bound else list(shortfalls(rounds, row.min_cold_ratio, row.seconds))
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="make suite NAME=bench-parity", description=__doc__)
     add = parser.add_argument
     add("--row", action="append", choices=ROWS, help="run only this row; can be repeated")
+    add("--rounds", type=positive, default=3, help="how often each row runs; 3 by default")
     add("--proxy", choices=(CANDIDATE, PREVIOUS), help="compare only this proxy with NGINX")
     add("--rhumb", type=Path, default=ROOT / "bin/rhumb", help="the binary of this build")
     add("--previous", type=Path, default=TOOLS / "release/rhumb", help="the binary of the previous release")
@@ -154,21 +173,19 @@ def main() -> None:
     resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
 
     proxies = [REFERENCE, *binaries]
-    results: dict[str, Runs] = {}
-    problems: list[str] = []
-    names = args.row or list(ROWS)
-    with_goals = [name for name in names if ROWS[name].goals]
+    results: dict[str, list[Runs]] = {}
+    names = list(dict.fromkeys(args.row or ROWS))
     try:
-        for name in (name for name in names if name not in with_goals):
-            results[name] = measure(name, proxies, binaries)
-            print_progress(name, results[name])
-            if CANDIDATE in proxies and not ROWS[name].proxy_bound:
-                missed = shortfalls(results[name], ROWS[name].min_cold_ratio, ROWS[name].seconds)
-                problems += [f"FAIL: {name}, {shortfall}" for shortfall in missed]
+        for number in range(1, args.rounds + 1):
+            print(f"Round {number} of {args.rounds}", file=sys.stderr)
+            for name, runs in measure_round(names, number, proxies, binaries):
+                results.setdefault(name, []).append(runs)
+                print_progress(name, runs)
     finally:
-        print(table(results, list(binaries), {name: ROWS[name].seconds for name in results}), flush=True)
-    if with_goals:
-        problems += check_goals(with_goals, proxies, binaries)
+        print_tables(results, list(binaries))
+    if CANDIDATE not in proxies:
+        return
+    problems = [f"FAIL: {name}, {missed}" for name, rounds in results.items() for missed in judge(ROWS[name], rounds)]
     if problems:
         sys.exit("\n".join([*problems, f"Logs are in {TOOLS / 'logs/parity'}"]))
 

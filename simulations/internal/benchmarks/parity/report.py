@@ -1,9 +1,12 @@
-"""Turns the requests of a run into figures, a table and a verdict."""
+"""Turns the requests of several rounds into figures, a table and a verdict."""
 
 import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from statistics import fmean
 from typing import NamedTuple
+
+from benchmarks.intervals import LEGEND, Ratio, paired
 
 REFERENCE, PREVIOUS, CANDIDATE = "nginx", "previous", "rhumb"
 MIN_RATIO = 0.95
@@ -50,7 +53,7 @@ class Figures:
     p99: float
 
 
-# The requests of one row, by proxy.
+# The requests of one row in one round, by proxy.
 Runs = Mapping[str, Sequence[Request]]
 
 
@@ -69,48 +72,53 @@ def summarize(requests: Sequence[Request], window: Window) -> Figures:
     return Figures(served / (end - start), failures, percentile(latencies, 0.5), percentile(latencies, 0.99))
 
 
-def shortfalls(runs: Runs, min_cold_ratio: float = MIN_RATIO, run_seconds: float = RUN_SECONDS) -> Iterator[str]:
-    """Yields each way in which this build is worse than NGINX."""
+def summarize_rounds(rounds: Sequence[Runs], proxy: str, window: Window) -> list[Figures]:
+    return [summarize(runs[proxy], window) for runs in rounds]
+
+
+def ratio(own: Sequence[Figures], reference: Sequence[Figures], figure: str) -> Ratio:
+    return paired((getattr(a, figure), getattr(b, figure)) for a, b in zip(own, reference, strict=True))
+
+
+def count_failures(rounds: Sequence[Figures]) -> int:
+    return sum(figures.failures for figures in rounds)
+
+
+def shortfalls(
+    rounds: Sequence[Runs], min_cold_ratio: float = MIN_RATIO, run_seconds: float = RUN_SECONDS
+) -> Iterator[str]:
+    """Yields each way in which this build is worse than NGINX over all rounds."""
     for window, edges in windows(run_seconds).items():
-        reference, candidate = summarize(runs[REFERENCE], edges), summarize(runs[CANDIDATE], edges)
+        reference, candidate = (summarize_rounds(rounds, proxy, edges) for proxy in (REFERENCE, CANDIDATE))
         min_ratio = min_cold_ratio if window == COLD_WINDOW else MIN_RATIO
-        if not reference.throughput:
+        if not all(figures.throughput for figures in reference):
             yield f"{window.lower()}: NGINX served nothing, so the row is broken"
-        elif (share := candidate.throughput / reference.throughput) < min_ratio:
+        elif (share := ratio(candidate, reference, "throughput")).mean < min_ratio:
             yield f"{window.lower()}: throughput is {share:.3f} of NGINX's, below {min_ratio:.2f}"
-        if candidate.failures > reference.failures:
-            yield f"{window.lower()}: {candidate.failures} requests failed, against {reference.failures} with NGINX"
+        if (ours := count_failures(candidate)) > (theirs := count_failures(reference)):
+            yield f"{window.lower()}: {ours} requests failed, against {theirs} with NGINX"
 
 
-def ratio(value: float, reference: float) -> str:
-    quotient = value / reference if reference else math.nan
-    return "–" if math.isnan(quotient) else f"{quotient:.2f}"
-
-
-def table(results: Mapping[str, Runs], compared: Sequence[str], run_seconds: Mapping[str, float]) -> str:
+def table(results: Mapping[str, Sequence[Runs]], compared: Sequence[str], run_seconds: Mapping[str, float]) -> str:
     """Returns a Markdown table of NGINX's figures, and the ratios to them of the compared proxies."""
-
-    def cell(values: Sequence[str]) -> str:
-        return values[0] + "".join(f" ({value})" for value in values[1:])
-
     lines = [
-        f"Each ratio to NGINX, and the count of failures, is given as: {cell(compared)}.",
+        f"Throughput, p50 and p99 are ratios to NGINX, and failures are totals. {LEGEND}",
         "",
-        "| Row | Window | NGINX, requests/s | NGINX, failures | Throughput | Failures | p50 | p99 |",
-        "|---|---|---:|---:|---:|---:|---:|---:|",
+        "| Row | Window | Proxy | NGINX, requests/s | NGINX, failures | Throughput | Failures | p50 | p99 |",
+        "|---|---|---|---:|---:|---:|---:|---:|---:|",
     ]
-    for row, runs in results.items():
+    for row, rounds in results.items():
         for window, edges in windows(run_seconds[row]).items():
-            reference = summarize(runs[REFERENCE], edges)
-            others = [summarize(runs[proxy], edges) for proxy in compared]
-            cells = [
-                *(f"`{row}`", window, f"{reference.throughput:.1f}", str(reference.failures)),
-                cell([ratio(other.throughput, reference.throughput) for other in others]),
-                cell([str(other.failures) for other in others]),
-                cell([ratio(other.p50, reference.p50) for other in others]),
-                cell([ratio(other.p99, reference.p99) for other in others]),
-            ]
-            lines.append(f"| {' | '.join(cells)} |")
+            reference = summarize_rounds(rounds, REFERENCE, edges)
+            throughput = fmean(figures.throughput for figures in reference)
+            for proxy in compared:
+                own = summarize_rounds(rounds, proxy, edges)
+                cells = [
+                    *(f"`{row}`", window, proxy, f"{throughput:.1f}", count_failures(reference)),
+                    *(ratio(own, reference, "throughput"), count_failures(own)),
+                    *(ratio(own, reference, "p50"), ratio(own, reference, "p99")),
+                ]
+                lines.append(f"| {' | '.join(map(str, cells))} |")
     return "\n".join(lines)
 
 
@@ -121,15 +129,28 @@ class Goal:
     name: str
     measure: Callable[[Sequence[Request]], float]
     target: str
-    holds: Callable[[float, float], bool]  # given this build's figure and NGINX's
+    holds: Callable[[float, float], bool]  # given this build's mean over the rounds and NGINX's
 
-    def is_met(self, runs: Runs) -> bool:
-        return self.holds(self.measure(runs[CANDIDATE]), self.measure(runs[REFERENCE]))
+    def mean(self, rounds: Sequence[Runs], proxy: str) -> float:
+        return fmean(self.measure(runs[proxy]) for runs in rounds)
+
+    def is_met(self, rounds: Sequence[Runs]) -> bool:
+        return self.holds(self.mean(rounds, CANDIDATE), self.mean(rounds, REFERENCE))
+
+    def cell(self, rounds: Sequence[Runs], proxy: str) -> str:
+        mean = f"{self.mean(rounds, proxy):.1f}"
+        share = paired((self.measure(runs[proxy]), self.measure(runs[REFERENCE])) for runs in rounds)
+        return mean if proxy == REFERENCE or math.isnan(share.mean) else f"{mean}: {share}"
 
 
-def goal_table(results: Sequence[tuple[str, Goal, Runs]], proxies: Sequence[str]) -> str:
-    lines = [f"| Row | Figure | Target | {' | '.join(proxies)} |", "|---|---|---|" + "---:|" * len(proxies)]
-    for row, goal, runs in results:
-        figures = " | ".join(f"{goal.measure(runs[proxy]):.0f}" for proxy in proxies)
+def goal_table(results: Sequence[tuple[str, Goal, Sequence[Runs]]], proxies: Sequence[str]) -> str:
+    lines = [
+        "Figures are means over the rounds. After a colon is the ratio to NGINX.",
+        "",
+        f"| Row | Figure | Target | {' | '.join(proxies)} |",
+        "|---|---|---|" + "---:|" * len(proxies),
+    ]
+    for row, goal, rounds in results:
+        figures = " | ".join(goal.cell(rounds, proxy) for proxy in proxies)
         lines.append(f"| `{row}` | {goal.name} | {goal.target} | {figures} |")
     return "\n".join(lines)
