@@ -543,7 +543,7 @@ func (g *Gateway) request(inbound *requestState, r *http.Request) core.Query {
 	req := core.Query{
 		Request: core.Request{
 			MaxTokens:      inbound.fields.MaxTokens(),
-			ExtraChoices:   max(1, inbound.rec.Shape.Prompts)*max(1, inbound.fields.Samples, inbound.fields.Candidates) - 1,
+			ExtraChoices:   choicesOf(&inbound.fields, inbound.rec.Shape.Prompts) - 1,
 			HasMedia:       inbound.hasMedia || inbound.isForm || inbound.route.name == routeAudio || inbound.route.name == routeImages,
 			State:          state,
 			Model:          inbound.route.model,

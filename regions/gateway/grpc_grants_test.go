@@ -103,7 +103,7 @@ func TestMaximumOfALargeCall(t *testing.T) {
 		call := callOf(t, prompt)
 		f := fields.Request{Triton: true}
 		readCall(&f, sectionOf(call), int64(len(call)-messagePrefix))
-		if got := sizeFrom(&f, len(call)); got.Output != 32_000 || got.Input < int64(prompt/4) {
+		if got := sizeFrom(&f, len(call), 1); got.Output != 32_000 || got.Input < int64(prompt/4) {
 			t.Errorf("with a prompt of %d bytes: got %+v", prompt, got)
 		}
 	}

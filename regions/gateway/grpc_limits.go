@@ -171,7 +171,7 @@ func (s *limitedStream) nextMessage() error {
 	if err := s.hold(s.checkRate); err != nil {
 		return err
 	}
-	return s.hold(func() (time.Duration, *refusal) { return s.checkLimits(number, sizeFrom(&f, int(size))) })
+	return s.hold(func() (time.Duration, *refusal) { return s.checkLimits(number, sizeFrom(&f, int(size), 1)) })
 }
 
 // mostRead returns the size of the largest message that is decoded before it is passed on.

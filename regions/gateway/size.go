@@ -40,8 +40,7 @@ func (g *Gateway) sizeOf(inbound *requestState) quota.Size {
 	if tensors := inbound.route.name == routeInfer || inbound.route.frontend == core.GRPC; tensors && !g.opts.Generates(inbound.route.model) {
 		return quota.Size{}
 	}
-	s := sizeFrom(&inbound.fields, inbound.promptBytes)
-	s.Choices *= int64(max(1, inbound.rec.Shape.Prompts))
+	s := sizeFrom(&inbound.fields, inbound.promptBytes, inbound.rec.Shape.Prompts)
 	switch {
 	case inbound.route.onlyReads():
 		s.Choices = 0
@@ -54,8 +53,13 @@ func (g *Gateway) sizeOf(inbound *requestState) quota.Size {
 	return s
 }
 
-func sizeFrom(f *fields.Request, promptBytes int) quota.Size {
-	return quota.Size{Input: meter.Estimate(promptBytes), Choices: int64(max(1, f.Samples, f.Candidates)), Output: f.MaxTokens()}
+func sizeFrom(f *fields.Request, promptBytes, prompts int) quota.Size {
+	return quota.Size{Input: meter.Estimate(promptBytes), Choices: int64(choicesOf(f, prompts)), Output: f.MaxTokens()}
+}
+
+// choicesOf returns how many responses the pod generates for a request with the given number of prompts.
+func choicesOf(f *fields.Request, prompts int) int {
+	return max(1, prompts) * max(1, f.Samples, f.Candidates)
 }
 
 // obeysLimit reports whether the request limits its output with a field that its engine reads on this route.
