@@ -22,10 +22,20 @@ func (pi *promptIndex) describeCache(now time.Time, b *backend, req *core.Query,
 		return
 	}
 	b.cache.match = pi.match(now, b, &req.Request)
-	c.Cached = b.cache.retention.Expect(now, b.cache.match)
+	c.Cached = b.expectCached(now, &req.Request, b.cache.match)
 	c.Continues = b.cache.match.Continues
 	c.ServiceBytes = b.model.latency.serviceBytes()
 	c.Parallel = b.parallel()
+}
+
+// survivingShare is the share of the text that a pod should have evicted which still counts as cached there, so that the
+// pod wins among equals. A cache may be larger than it is known to be, and only the requests that return to it can show that.
+const survivingShare = 0.02
+
+// expectCached returns how many bytes of req's prompt b's cache is expected to hold. sent is the part that the pod was sent.
+func (b *backend) expectCached(now time.Time, req *core.Request, sent prefix.Match) int {
+	kept := b.model.ledger.Kept(req, b.pod.ledgerName(), sent)
+	return b.cache.retention.Expect(now, kept) + int(survivingShare*float64(sent.Whole.Bytes-kept.Whole.Bytes))
 }
 
 // describeSharing fills in, for each candidate, how much of req's prompt other conversations share, and how much other
@@ -146,7 +156,7 @@ func (p *Pool) CachedPrefix(now time.Time, req core.Query) prefix.Outlook {
 			continue
 		}
 		match := p.prompts.match(now, b, &req.Request)
-		out.Cached = max(out.Cached, b.cache.retention.Expect(now, match))
+		out.Cached = max(out.Cached, b.expectCached(now, &req.Request, match))
 		if match.Whole.Bytes > out.Longest.Whole.Bytes {
 			out.Longest = match
 		}

@@ -62,6 +62,7 @@ type prompt struct {
 	size     requestSize
 	unseen   int                 // bytes that the pod probably has not cached, with any selector; 0 if unsure
 	forecast *prefix.Forecast    // the expected cache hit; nil unless the request has prompt hashes
+	kept     int                 // the bytes of the forecast's match that the size of the cache allowed for
 	turn     *conversations.Turn // nil unless the model's ledger counts the request
 	quote    cachedtokens.Quote
 	own      cachedtokens.Quote
@@ -147,6 +148,7 @@ func (l *Lease) indexPrompt(now time.Time, req *core.Query) {
 	b := l.backend
 	l.pool.prompts.index.Add(now, string(b.pod.id), &req.Request)
 	l.pool.prompts.recordHints(now, b, req)
+	l.prompt.kept = b.model.ledger.Kept(&req.Request, b.pod.ledgerName(), b.cache.match).Whole.Bytes
 	l.startTurn(now, req)
 	l.prompt.forecast = &prefix.Forecast{Match: b.cache.match, PromptBytes: req.PromptBytes, By: l.by}
 	b.cache.lastSent = now
@@ -175,13 +177,16 @@ func (l *Lease) mayHaveOvertaken() bool {
 }
 
 // learnRetention corrects the estimates of how long the pod's and the model's caches keep text. It compares the expected
-// cache hit with the cached tokens that the engine has reported for a completed request.
+// cache hit with the cached tokens that the engine has reported for a completed request. A pod's estimate leaves out
+// the misses that the size of its cache explains, because [backend.expectCached] already allows for those.
 func (l *Lease) learnRetention(now time.Time, out core.Outcome) {
 	if l.prompt.forecast == nil {
 		return
 	}
 	if isHit := 2*out.CachedTokens > out.PromptTokens; isHit || !l.mayHaveOvertaken() {
-		l.backend.cache.retention.Learn(now, *l.prompt.forecast, out)
+		unexplained := *l.prompt.forecast
+		unexplained.Match = unexplained.UpTo(l.prompt.kept)
+		l.backend.cache.retention.Learn(now, unexplained, out)
 		l.backend.model.caches.retention.Learn(now, *l.prompt.forecast, out)
 	}
 }

@@ -54,9 +54,31 @@ func TestEvictedConversationDoesNotWaitForItsPod(t *testing.T) {
 			complete(t, p, now, conversation(id, 73), cached, "a")
 			complete(t, p, now, conversation(200+id, 73), 0, "b")
 		}
-		p.SetPeers(now, "two", []core.PodLoad{{Pod: "a", Model: "llama", InFlight: 1, Starting: 1, Prefill: 200_000}})
+		p.SetPeers(now, "two", []core.PodLoad{{Pod: "a", Model: "llama", InFlight: 1, Starting: 1, Prefill: 60_000}})
 		if got := complete(t, p, now, conversation(9, 73), 0); got != want {
 			t.Errorf("after reports of %d cached tokens: got pod %s, want %s", cached, got, want)
+		}
+	}
+}
+
+func TestPromptCountsForLessAsItsPodReadsIt(t *testing.T) {
+	const bytesPerSecond = 60_000 // the rate that complete shows
+	for name, c := range map[string]struct {
+		began time.Duration // before now, on pod a, which needs 6 s
+		want  core.PodID
+	}{
+		"just begun":  {0, "b"},
+		"nearly read": {5 * time.Second, "a"},
+		"overdue":     {12 * time.Second, "b"},
+	} {
+		p := caching("a=llama:64 b=llama:64")
+		complete(t, p, epoch, conversation(1, 72), 0)
+		now := at(time.Minute)
+		onA := core.PodLoad{Pod: "a", Model: "llama", InFlight: 1, Starting: 1, Prefill: 6 * bytesPerSecond}
+		p.SetPeers(now.Add(-c.began), "two", []core.PodLoad{onA})
+		p.SetPeers(now, "two", []core.PodLoad{onA, {Pod: "b", Model: "llama", InFlight: 1, Starting: 1, Prefill: 3 * bytesPerSecond}})
+		if got := complete(t, p, now, conversation(2, 72), 0); got != c.want {
+			t.Errorf("%s: got pod %s, want %s", name, got, c.want)
 		}
 	}
 }

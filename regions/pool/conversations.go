@@ -51,10 +51,10 @@ func (p *pod) ledgerName() conversations.Name { return conversations.Name(p.hold
 
 // newTurnLocked adds req to m's ledger and returns its turn. It returns nil if the ledger does not track the request.
 func (p *Pool) newTurnLocked(now time.Time, m *model, req *core.Query) *conversations.Turn {
-	if !conversations.Counts(&req.Request) {
+	if len(req.Prefix) == 0 {
 		return nil
 	}
-	if ledger := m.currentLedger(now, &p.events, &p.options); !m.ledger.isOn && !ledger.KnowsSize() {
+	if ledger := m.currentLedger(now, &p.events, &p.options); !ledger.Tracks(&req.Request) || !m.ledger.isOn && !ledger.KnowsSize() {
 		return nil
 	}
 	p.turns++
@@ -180,17 +180,6 @@ func (p *Pool) keepToRoomLocked(now time.Time, choice *podChoice, m *model, req 
 	choice.prefer(hasRoom)
 }
 
-// preferRoomyCaches drops the candidates whose caches a long conversation would overfill, unless that leaves none or the
-// request has reserved cache memory.
-func (choice *podChoice) preferRoomyCaches(m *model, req *core.Query) {
-	t := m.ledger.Waiting(req.Announced)
-	if t == nil || m.ledger.Reserved(t) != 0 {
-		return
-	}
-	meanFill := m.ledger.MeanFill(t)
-	choice.prefer(func(b *backend) bool { return !m.ledger.Overfills(t, b.pod.ledgerName(), meanFill) })
-}
-
 // startTurn records in the model's ledger that req has started on the lease's pod. A prompt that the ledger does not track
 // is reported only to the meter that measures the size of the pod's cache.
 func (l *Lease) startTurn(now time.Time, req *core.Query) {
@@ -254,9 +243,11 @@ func (b *backend) ledgerPod(stated int64) conversations.Pod {
 	case stated > 0:
 		pod.Tokens = stated
 		pod.Proven = stated
+		pod.Evicts = true
 	case pod.Meter != nil:
 		pod.Tokens = pod.Meter.Estimate.Tokens(b.cache.reported)
 		pod.Proven = pod.Meter.Estimate.Assured()
+		pod.Evicts = pod.Meter.Estimate.Evicts()
 	}
 	if b.facts.Engine == "" || pod.Tokens == 0 && pod.Proven == 0 {
 		return pod

@@ -28,7 +28,8 @@ type peerLoad struct {
 	starting int // streams that await their first token
 	prefill  int // the uncached prompt bytes of the starting streams
 	own      int // this agent's requests on the backend when the report arrived
-	earlier  int // inFlight in the peer's previous report
+
+	earlier, earlierPrefill int // inFlight and prefill in the peer's previous report
 }
 
 // peerLoads holds the requests that the peers have on a backend.
@@ -109,7 +110,7 @@ func (p *Pool) SetPeers(now time.Time, agent string, loads []core.PodLoad) {
 	for _, current := range p.pods.byID {
 		for b := range current.groups.eachAwake {
 			entry := b.peers.entry(from, b.requests.inFlight)
-			*entry = peerLoad{peer: from, own: b.requests.inFlight, earlier: entry.inFlight}
+			*entry = peerLoad{peer: from, own: b.requests.inFlight, earlier: entry.inFlight, earlierPrefill: entry.prefill}
 		}
 	}
 	for _, l := range loads {
@@ -118,7 +119,11 @@ func (p *Pool) SetPeers(now time.Time, agent string, loads []core.PodLoad) {
 			entry := b.peers.entry(from, b.requests.inFlight)
 			entry.inFlight = int(min(l.InFlight, maxPeerLoad))
 			entry.starting = min(int(min(l.Starting, maxPeerLoad)), entry.inFlight)
-			entry.prefill = int(min(l.Prefill, maxPrefill))
+			prefill := int(min(l.Prefill, maxPrefill))
+			if wasIdle := entry.earlierPrefill == 0 && b.backlog(now) == 0; wasIdle || prefill < entry.earlierPrefill {
+				b.streams.readingSince = now
+			}
+			entry.prefill = prefill
 			if entry.inFlight > entry.earlier {
 				b.expectPeerLoad(now)
 			}

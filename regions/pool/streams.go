@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -15,6 +16,8 @@ type streams struct {
 	producing      int      // running streams that have had their first token
 	lastStarted    uint64   // arrival.order of the newest stream that has had its first token
 	endedUnstarted int      // requests that were claimed after the newest started stream, and have ended since
+
+	readingSince time.Time // when the pod began to read the first prompt of its backlog
 }
 
 // stream is the part of a lease that only streams have.
@@ -86,6 +89,9 @@ func (l *Lease) awaitFirstToken(now time.Time, uncached int) {
 	b := l.backend
 	l.stream.uncached = uncached
 	l.stream.work = b.backlog(now) + uncached
+	if l.stream.work == uncached {
+		b.streams.readingSince = now
+	}
 	b.streams.prefill += uncached
 	l.stream.mostWork = b.streams.prefill + b.peers.backlog(now)
 	b.streams.starting = append(b.streams.starting, l)
@@ -119,6 +125,7 @@ func (l *Lease) startStream(now time.Time, ttft time.Duration) {
 	if !b.streams.endPrefill(l) {
 		return
 	}
+	b.streams.readingSince = now
 	l.pool.events.loadChanged()
 	if b.streams.start(l) {
 		b.stall.recordRead(l.arrival.at)
@@ -168,6 +175,18 @@ func (b *backend) running(now time.Time) int {
 // data-parallel server read at the same time, so there it is the mean of the ranks.
 func (b *backend) backlog(now time.Time) int {
 	return (b.streams.prefill + b.peers.backlog(now)) / b.pod.ranks.count()
+}
+
+// unread returns how much of its backlog the pod has yet to read. A prompt stays in the backlog until its first token, although
+// the pod has read most of it by then. A pod that is late with that token is probably short of memory or stuck, so its lateness
+// counts as unread too.
+func (b *backend) unread(now time.Time) int {
+	backlog := b.backlog(now)
+	if backlog == 0 {
+		return 0
+	}
+	read := b.model.latency.prefillRate() * now.Sub(b.streams.readingSince).Seconds()
+	return int(min(float64(backlog), math.Abs(float64(backlog)-read)))
 }
 
 // streamLoad estimates the pod's running and waiting requests from the progress of its streams.

@@ -57,6 +57,8 @@ type Estimate struct {
 	began   time.Time // when the last period did
 	judged  time.Time
 
+	hitsBeyond bool // of late, text beyond the reported size has been hit
+
 	hasHitAll bool      // some window has had no misses
 	collapsed time.Time // since when the misses have contradicted the proof
 
@@ -89,6 +91,12 @@ func (e *Estimate) Tokens(reported int64) int64 {
 // Assured returns the tokens that a pod's cache can be relied on to keep.
 func (e *Estimate) Assured() int64 { return max(e.Proven, e.Reported/mostOverstated) }
 
+// Evicts reports whether the text beyond [Estimate.Tokens] should be taken as lost. It should not from the first sign that the
+// cache keeps more than it reports, as with CPU offload, until its real end has been found.
+func (e *Estimate) Evicts() bool {
+	return e.Limit > 0 || e.Reported > 0 && !e.hitsBeyond && e.Tokens(e.Reported) == e.Reported
+}
+
 // horizon returns the depth beyond which no text is expected to be a hit.
 func (e *Estimate) horizon() int64 {
 	const margin = 4 // also more than any engine is known to understate its size
@@ -116,6 +124,8 @@ func (e *Estimate) judge(now time.Time) {
 			e.Limit = 0 // the misses that set it had another cause
 		}
 		e.apply(now, latest.judge(), all.judge())
+		expected, seen := all.hitsBeyond(e.Reported)
+		e.hitsBeyond = seen >= max(1, expected)/2
 	}
 	if now.Sub(e.began) >= periodLasts && e.current().returns >= minReturns {
 		e.periods = append(e.periods[max(0, len(e.periods)+1-maxPeriods):], new(window))

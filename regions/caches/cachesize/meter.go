@@ -82,6 +82,15 @@ func (m *Estimator) Drop(p Prompt) {
 	}
 }
 
+// Kept returns how many leading blocks of a prompt the pod has not evicted yet, if its cache holds size tokens. The pod has been
+// sent the first count blocks, and hashOf returns the hash of each.
+func (m *Estimator) Kept(count int, hashOf func(int) uint32, size int64) int {
+	if !m.isOn() {
+		return count
+	}
+	return m.recency.kept(count, hashOf, size)
+}
+
 // Count records a reading of the engine's counters.
 func (m *Estimator) Count(now time.Time, c Counters) {
 	if c.Queries < m.counters.Queries || c.Hits < m.counters.Hits {

@@ -27,6 +27,8 @@ type Pod struct {
 	Name   Name
 	Tokens int64 // the estimated size of the pod's cache, or 0 if the size is unknown
 	Proven int64 // the number of tokens that the cache is known to hold
+	// Evicts means that the text beyond Tokens is taken as lost; see [cachesize.Estimate.Evicts].
+	Evicts bool
 	// Meter measures the cache's real size. If it is not nil, the ledger reports to it each turn that any agent sends the pod.
 	Meter *cachesize.Estimator
 }
@@ -203,7 +205,8 @@ func (l *Ledger) enter(now time.Time, t *Turn, next phase) {
 // lastTurn returns the previous turn of the conversation that a prompt with the given blocks continues, or nil if there is none.
 func (l *Ledger) lastTurn(blocks []uint32) *Turn {
 	for i, hash := range slices.Backward(blocks) {
-		if t := l.byAnchor[hash]; t != nil && len(t.blocks)-2 == i {
+		// The hashes are short, so the block before the anchor must match too.
+		if t := l.byAnchor[hash]; t != nil && (len(t.blocks) == 2 || i > 0 && t.blocks[len(t.blocks)-3] == blocks[i-1]) {
 			return t
 		}
 	}
@@ -239,7 +242,7 @@ func (l *Ledger) remove(t *Turn) {
 }
 
 // KnowsSize reports whether the ledger has pods, and knows the size of every pod's cache. Otherwise the ledger makes no turn
-// wait for room, and advises against no pod or region.
+// wait for room, and advises against no region.
 func (l *Ledger) KnowsSize() bool { return l.size > 0 }
 
 // IsEmpty reports whether the ledger has no turn.
@@ -263,7 +266,7 @@ func (l *Ledger) meter(t *Turn) {
 	}
 }
 
-// Arrive adds a turn for a new request and returns the turn. [Counts] must be true for req, and id must be unique in the
+// Arrive adds a turn for a new request and returns the turn. [Ledger.Tracks] must be true for req, and id must be unique in the
 // region. The caller must later call [Ledger.End] or [Ledger.Move] for the turn.
 func (l *Ledger) Arrive(now time.Time, id uint64, sender uint32, req *core.Request) *Turn {
 	t := &Turn{blocks: blocksOf(req), since: now, own: true}

@@ -4,10 +4,12 @@ import (
 	"math"
 	"math/rand/v2"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/regions/caches/cachesize"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 )
 
@@ -34,7 +36,8 @@ type region struct {
 	a, b     *Ledger
 	overflow Overflow
 	pods     []Pod
-	cut      bool // reports are lost
+	meters   map[*Ledger]*cachesize.Estimator // of the first pod
+	cut      bool                             // reports are lost
 	ids      uint64
 	sender   uint32 // of new requests
 }
@@ -53,8 +56,13 @@ func (r *region) pass(d time.Duration) {
 				_ = Merge(r.now, report, func(Name) *Ledger { return pair[1] })
 			}
 		}
-		r.a.Update(r.now, r.overflow, r.pods)
-		r.b.Update(r.now, r.overflow, r.pods)
+		for _, l := range []*Ledger{r.a, r.b} {
+			pods := slices.Clone(r.pods)
+			if meter := r.meters[l]; meter != nil {
+				pods[0].Meter = meter
+			}
+			l.Update(r.now, r.overflow, pods)
+		}
 	}
 }
 

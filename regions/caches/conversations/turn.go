@@ -10,16 +10,20 @@ import (
 )
 
 const (
-	// countedBytes is the size in bytes of the shortest prompt that a ledger counts, about 8,000 tokens. A pod quickly
+	// countedBytes is the size in bytes from which every ledger counts a prompt, about 8,000 tokens. A pod quickly
 	// reads a shorter prompt again, so its eviction hardly matters.
 	countedBytes = 32_000
+
+	// A shorter prompt counts if the caches are so small that each holds at most mostPrompts like it. Without such prompts, the
+	// ledger could not tell what the caches have evicted.
+	mostPrompts = 40
 
 	// longTokens is the size in tokens from which a turn is long, so that it may be moved to another region or held.
 	longTokens = 32_000
 
-	// headBlocks is the number of blocks at the start of a prompt, about 14 KB, that the ledger treats as a single block. A
+	// headBlocks is the number of blocks at the start of a prompt, about 3 KB, that the ledger treats as a single block. A
 	// prompt that shares less than that with another is thus treated as unrelated to it.
-	headBlocks = 48
+	headBlocks = 24
 
 	// placeKept is how long an active conversation's place in a cache stays protected after a turn has ended. It covers
 	// three out of four pauses of a coding agent.
@@ -35,9 +39,23 @@ const (
 	remembered = 10 * time.Minute
 )
 
-// Counts reports whether a [Ledger] tracks req. The request must take a slot, and have a large prompt with block hashes.
-func Counts(req *core.Request) bool {
-	return req.PromptBytes >= countedBytes && len(req.Prefix) > headBlocks && !req.NoSlot
+// Counts reports whether every [Ledger] tracks req. The request must take a slot, and have a large prompt with block hashes.
+func Counts(req *core.Request) bool { return countsFrom(countedBytes, req) }
+
+// Tracks is like [Counts], but also allows for the size of the ledger's caches.
+func (l *Ledger) Tracks(req *core.Request) bool { return countsFrom(l.shortest(), req) }
+
+func countsFrom(bytes int, req *core.Request) bool {
+	return req.PromptBytes >= bytes && len(req.Prefix) > headBlocks && !req.NoSlot
+}
+
+// shortest returns the bytes of the shortest prompt that the ledger tracks.
+func (l *Ledger) shortest() int {
+	if !l.KnowsSize() {
+		return countedBytes
+	}
+	cacheBytes := float64(l.size) / float64(len(l.caches)) / assumedTokensPerByte
+	return min(countedBytes, max(prefix.Bytes(headBlocks+1), int(cacheBytes/mostPrompts)))
 }
 
 // Name is a hash that identifies a pod, a region or a model, and is the same in all agents. Zero means none.

@@ -23,6 +23,18 @@ type Match struct {
 	Continues bool
 }
 
+// UpTo returns the part of the match that lies within the prompt's leading bytes.
+func (m Match) UpTo(bytes int) Match {
+	switch {
+	case bytes >= m.Whole.Bytes:
+		return m
+	case bytes <= m.Head.Bytes:
+		return Match{Whole: Sent{bytes, m.Head.Age}}
+	default:
+		return Match{Whole: Sent{bytes, m.Whole.Age}, Head: m.Head}
+	}
+}
+
 // Longer returns the match that has more of the prompt. Of equal ones, it prefers one that continues a conversation.
 func Longer(a, b Match) Match {
 	if b.Whole.Bytes > a.Whole.Bytes || b.Whole.Bytes == a.Whole.Bytes && b.Continues {

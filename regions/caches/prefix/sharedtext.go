@@ -103,7 +103,7 @@ func (t *SharedTexts) Bytes(now time.Time, isSelected func(key uint64) bool) (al
 // claim returns the entry for the leading bytes of a prompt, or nil if it has none. If another text in use has the entry,
 // that text loses one use instead, so the more frequent of the two ends up with the entry.
 func (t *SharedTexts) claim(now time.Time, req *core.Request, bytes int) *sharedText {
-	blocks := blocksWithin(req, bytes)
+	blocks := BlocksWithin(req, bytes)
 	if len(blocks) == 0 {
 		return nil
 	}
@@ -130,7 +130,7 @@ func (t *SharedTexts) Find(now time.Time, req *core.Request, matched int) (bytes
 		return 0, 0
 	}
 	salt := Salt(req)
-	for i, block := range blocksWithin(req, matched) {
+	for i, block := range BlocksWithin(req, matched) {
 		key := block ^ salt
 		entry := &t.texts[key%maxSharedTexts]
 		if entry.key != key {
@@ -147,11 +147,11 @@ func (t *SharedTexts) Find(now time.Time, req *core.Request, matched int) (bytes
 // TextKey returns a key for the leading bytes of a prompt. It leaves out up to a fifth of them, so that gateways which disagree on
 // the exact end of a text mostly agree on its key.
 func TextKey(req *core.Request, bytes int) uint64 {
-	blocks := blocksWithin(req, bytes)
+	blocks := BlocksWithin(req, bytes)
 	return blocks[max(0, len(blocks)/shareStride*shareStride-1)] ^ Salt(req)
 }
 
-// blocksWithin returns the blocks that lie within the leading bytes of a prompt.
-func blocksWithin(req *core.Request, bytes int) []uint64 {
+// BlocksWithin returns the blocks that lie within the leading bytes of a prompt.
+func BlocksWithin(req *core.Request, bytes int) []uint64 {
 	return req.Prefix[:sort.Search(len(req.Prefix), func(i int) bool { return Bytes(i+1) > bytes })]
 }

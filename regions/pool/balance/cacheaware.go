@@ -6,9 +6,10 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
-// CacheAware is the default algorithm. If no candidate has any of the prompt cached, it is [LeastConnections], and among idle
-// pods prefers the emptiest cache. Otherwise it also counts the text that a pod would have to read although another pod
-// has it. A conversation or a document therefore stays on its pod unless the wait there far outweighs reading it again.
+// CacheAware is the default algorithm. It chooses the pod on which the request and the pod's other requests lose the least time.
+// That includes the text that a pod would have to read although another pod has it. A conversation or a document therefore stays
+// on its pod unless the wait there far outweighs reading it again. If neither a cache nor a first token is at stake, the
+// algorithm is [LeastConnections]. New text goes to the emptiest cache among idle pods.
 //
 // A copy of a text is paid for once, whereas a crowded pod costs every request. So a copy is cheaper, the less text the
 // new pod has in use, compared with the pod that has the text. A text that many conversations share counts for each of its
@@ -22,10 +23,13 @@ const (
 	// rereadWeight is the full cost of a byte that another pod has cached, relative to a byte that all pods would have to read.
 	// The copy also evicts other prompts. With a low weight, a busy region tips into a state in which requests move because
 	// of the waits that other moved requests cause.
-	rereadWeight = 16
+	rereadWeight = 24
 
-	// On a pod that has a whole such prompt to read first, reading again costs 1 + behindWeight times as much. Unread bytes
-	// also count behindWeight times as text in use. While all pods are behind, as after a cold start, a move only adds to their work.
+	// A shared text costs sharedWeight times as much as a history, because both of its copies stay in use.
+	sharedWeight = 1.5
+
+	// Each such prompt that a pod has to read first adds behindWeight times the cost of reading again. Unread bytes also count
+	// behindWeight times as text in use. While all pods are behind, as after a cold start, a move only adds to their work.
 	behindWeight = 3
 
 	// usesPerCopy is how many recent uses of a shared text crowd its pod as much as another text of the same size. Half as many
@@ -36,8 +40,8 @@ const (
 	// much of any copy counts for the request itself. A long history therefore does not move only to avoid a few short chats.
 	copyShare = 0.3
 
-	// New bytes cost 1 + churnWeight times as much on a pod that has the mean of recent text as on one that has
-	// none, which fills the caches evenly. A pod counts as at most maxChurn times that mean, because at light load one pod
+	// The bytes that a request adds to cached text cost 1 + churnWeight times as much on a pod that has the mean of recent text
+	// as on one that has none, which fills the caches evenly. A pod counts as at most maxChurn times that mean, because at light load one pod
 	// may have had all requests.
 	churnWeight = 3
 	maxChurn    = 2
@@ -47,17 +51,17 @@ const (
 
 	// crowdingWeight is the cost of the share of a request's service time that one slot stands for. Each request in a batch
 	// slows the others by about that share.
-	crowdingWeight = 3
+	crowdingWeight = 6
 
 	// halvingBytes is about the context that halves the speed of a batch, whether or not the context was cached.
 	halvingBytes = 1_000_000
 
-	// ownDelayWeight is the cost of a delay that affects only the request itself. The request then waits for its own pod
-	// about twice as long as an idle pod would need to read the text.
+	// ownDelayWeight is the cost of a delay that affects only the request itself. The request then waits for a slot on its own
+	// pod about twice as long as an idle pod would need to read the text.
 	ownDelayWeight = rereadWeight * (1 + laterRequests) / 2
 
-	// backlogShare of a pod's prompts is still unread on average, since a prompt counts until its first token.
-	backlogShare = 0.5
+	// A stream's wait behind other prompts counts firstTokenWeight times. Such waits make up most of the slowest first tokens.
+	firstTokenWeight = 1.5
 
 	// maxAhead bounds the requests for whose slots a wait is counted. Pods with longer queues are all overloaded, and a move
 	// between them would only add work.
@@ -66,24 +70,17 @@ const (
 
 // Select implements [Selector].
 func (CacheAware) Select(now time.Time, req core.Query, among []Candidate) int {
-	switch {
-	case len(req.Prefix) == 0:
+	if len(req.Prefix) == 0 {
 		return LeastConnections{}.Select(now, req, among)
-	case !anyCached(among):
-		return emptiestLike(among, LeastConnections{}.Select(now, req, among))
-	default:
-		p := newPlacement(&req.Request, among)
+	}
+	switch p := newPlacement(&req.Request, among); {
+	case p.holder.Cached > 0:
 		return cheapest(among, p.cost)
+	case req.Streams:
+		return emptiestLike(among, cheapest(among, p.cost))
+	default:
+		return emptiestLike(among, LeastConnections{}.Select(now, req, among))
 	}
-}
-
-func anyCached(among []Candidate) bool {
-	for i := range among {
-		if among[i].Cached > 0 {
-			return true
-		}
-	}
-	return false
 }
 
 // emptiestLike returns the index of the pod with the least recent text, among the chosen one and the idle pods that are as good.
@@ -144,7 +141,7 @@ func (p *placement) cost(c *Candidate) float64 {
 
 	ownDelay := slowness(c)*(1+roundsAhead(c))*service - service
 	if p.streams {
-		ownDelay += backlogShare * float64(c.Prefill)
+		ownDelay += firstTokenWeight * float64(c.Prefill)
 	}
 	return delayed*(reading+crowding+p.copyCost(c)) + ownDelayWeight*ownDelay
 }
@@ -162,10 +159,11 @@ func (p *placement) copyCost(c *Candidate) float64 {
 	onCandidate := float64(c.RecentBytes + behindWeight*c.Prefill)
 	onCandidate += copyShare * (readingShare*missing/2 + history*float64(c.InFlight))
 	onHolder := float64(p.holder.RecentBytes)
-	paid := history * paidShare(onCandidate, onHolder)
-	paid += shared * paidShare(onCandidate, onHolder+shared*p.demand(c))
+	// Later requests make up for a copy on an emptier pod. They do so sooner for a history, whose old copy is not used again.
+	forHistory, forShared := relativeUse(onCandidate, onHolder), relativeUse(onCandidate, onHolder+shared*p.demand(c))
+	paid := history*forHistory*square(forHistory) + sharedWeight*shared*square(forShared)
 
-	behind := min(1, float64(c.Prefill)/float64(max(1, p.promptBytes)))
+	behind := float64(c.Prefill) / float64(max(1, p.promptBytes))
 	return rereadWeight * paid * (1 + behindWeight*behind)
 }
 
@@ -177,17 +175,17 @@ func (p *placement) demand(c *Candidate) float64 {
 	return (steady + burst) / usesPerCopy / float64(max(1, p.copies))
 }
 
-// paidShare returns how much of a copy's cost counts, given the text in use on the pod that would get the copy and on the
-// pod that has the text. Later requests make up for the rest.
-func paidShare(onCandidate, onHolder float64) float64 {
-	return square(onCandidate / max(onCandidate, onHolder))
+// relativeUse returns the text in use on the pod that would get a copy, relative to that on the pod that has the text. It is at
+// most 1.
+func relativeUse(onCandidate, onHolder float64) float64 {
+	return onCandidate / max(onCandidate, onHolder)
 }
 
 func square(x float64) float64 { return x * x }
 
 // churn returns a pod's recent text, relative to the candidates' mean, or 0 if that should not matter.
 func (p *placement) churn(c *Candidate) float64 {
-	if p.meanRecent == 0 || p.isUndisturbed() {
+	if p.meanRecent == 0 || p.holder.Cached == 0 || p.isUndisturbed() {
 		return 0
 	}
 	return min(recentPerSlot(c)/p.meanRecent, maxChurn)

@@ -9,7 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
-func TestCacheAwareIsLeastConnectionsWithNothingCached(t *testing.T) {
+func TestCacheAwareIsLeastConnectionsWithNothingCachedOrStreamed(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		number := func() int { return rapid.IntRange(1, 5000).Draw(t, "number") }
 		among := make([]Candidate, 4)
@@ -19,11 +19,20 @@ func TestCacheAwareIsLeastConnectionsWithNothingCached(t *testing.T) {
 				Prefill: number(), RecentBytes: number(), ServiceBytes: number(), Parallel: number(),
 			}
 		}
-		req := core.Query{Request: core.Request{Prefix: []uint64{1}, PromptBytes: number(), Streams: rapid.Bool().Draw(t, "streams")}}
+		req := core.Query{Request: core.Request{Prefix: []uint64{1}, PromptBytes: number()}}
 		if got, want := (CacheAware{}).Select(time.Time{}, req, among), (LeastConnections{}).Select(time.Time{}, req, among); got != want {
 			t.Fatalf("got candidate %d, want %d", got, want)
 		}
 	})
+}
+
+func TestNewStreamAvoidsUnreadPromptsRatherThanRunningRequests(t *testing.T) {
+	generating := Candidate{ModelSlots: core.Slots(256), ServiceBytes: 100_000, InFlight: 9}
+	reading := Candidate{ModelSlots: core.Slots(256), ServiceBytes: 100_000, InFlight: 1, Prefill: 300_000}
+	req := core.Query{Request: core.Request{Prefix: []uint64{1}, PromptBytes: 150_000, Streams: true}}
+	if (CacheAware{}).Select(time.Time{}, req, []Candidate{reading, generating}) == 0 {
+		t.Error("the stream waits behind twice its own prompt")
+	}
 }
 
 func TestTextIsCopiedWhereThatEvensOutTheUse(t *testing.T) {

@@ -38,8 +38,8 @@ type Candidate struct {
 	// Pace is the pod's service time relative to the pool. [core.Whole] and
 	// zero both mean typical; twice Whole means twice as slow.
 	Pace core.Permille
-	// Prefill is the number of prompt bytes that the pod has yet to read. It is the total uncached
-	// prompt size of all agents' streams that await their first token on the pod.
+	// Prefill is the number of prompt bytes that the pod has yet to read. They belong to the
+	// streams, of all agents, that await their first token on the pod.
 	Prefill int
 	// Cached is how many leading bytes of the request's prompt the pod probably
 	// has in its prefix cache. Continues means that they were the whole prompt of
