@@ -18,7 +18,7 @@ import (
 
 var (
 	fleets = flag.Uint64("fleets", 0, "compare this number of generated fleets with spillover: full")
-	show   = flag.String("show", "", "print each generated fleet: drill for its file, classes for its users, or minutes for them over time")
+	show   = flag.String("show", "", "print each generated fleet: classes for its users, or minutes for them over time")
 	chance = flag.Bool("chance", false, "compare spillover: full with itself")
 )
 
@@ -150,14 +150,6 @@ func TestGeneratedFleets(t *testing.T) {
 	for seed := *firstSeed; seed < *firstSeed+*fleets; seed++ {
 		hardware := generateHardware(seed)
 		drill := generateFleet(seed, hardware)
-		if *show == "drill" {
-			text, err := drill.YAML()
-			if err != nil {
-				t.Fatal(err)
-			}
-			fmt.Fprintf(t.Output(), "%s", text)
-			continue
-		}
 		v := judge(t, drill, hardware)
 		worst, gain = max(worst, v.ratio()), gain+v.overall/float64(*fleets)
 		if v.ratio() > usualRatio {
