@@ -27,7 +27,8 @@ func newRequests() *cobra.Command {
 		Use: "requests [ID]", Aliases: []string{"request"}, Short: "List recent requests, or show where one went and how long it took", Args: cobra.MaximumNArgs(1),
 		Long: `List the requests that have recently ended. With an ID, which is the response's
 X-Request-Id or a trace ID, show that request's path through regions and pods
-and where its time went. Prompts and responses are never recorded.
+and where its time went, and how long it was expected to take in each region.
+Prompts and responses are never recorded.
 
 Agents keep a limited number of records in memory, and look for other IDs in
 their latest usage records. The command exits with 1 if none has the ID.`,
@@ -204,8 +205,20 @@ func (p requestPath) String() string {
 		}
 		return describeRequest(&r) + "\n\n" + textTable("START\tTOOK\tSTEP\tAT\tRESULT", r.Steps, func(s usage.Step) []any {
 			return []any{cmp.Or(shortDuration(s.Start), "0"), cmp.Or(shortDuration(s.Took), "0"), s.Kind, destination(s.Pod, s.Region, s.Provider), describeOutcome(s.Result, "", s.Status)}
-		})
+		}) + describeComparison(r.Compared)
 	}), "\n\n")
+}
+
+// describeComparison formats the times by which a request's region was chosen, or returns "" if there are none.
+func describeComparison(compared []usage.Estimate) string {
+	if len(compared) == 0 {
+		return ""
+	}
+	const header = "REGION\tEXPECTED\tWAIT\tTRAVEL\tREADING\tGENERATION\tLATER TURNS\tEVICTION\tMARGIN"
+	return "\n\n" + textTable(header, compared, func(e usage.Estimate) []string {
+		terms := []usage.Duration{e.Wait, e.Travel, e.Reading, e.Generation, e.LaterTurns, e.Eviction, e.Margin}
+		return append([]string{e.Region, cmp.Or(e.Excluded, shortDuration(e.Total), "0")}, mapSlice(terms, shortDuration)...)
+	})
 }
 
 // spilloverReasons explains the values of [usage.Step.Why].

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
@@ -46,6 +47,18 @@ func TestRequestSaysWhyItLeftItsRegion(t *testing.T) {
 	r := usage.Request{Steps: []usage.Step{{Region: "us", Why: "faster-batch"}, {Region: "tokyo", Why: "of-a-later-release"}}}
 	want := "Left for:  us, because its pods were faster or ran fewer requests\nLeft for:  tokyo, because of-a-later-release"
 	if got := describeRequest(&r); !strings.Contains(got, want) {
+		t.Errorf("got %s", got)
+	}
+}
+
+func TestRequestShowsTheTimesThatWereCompared(t *testing.T) {
+	const second = usage.Duration(time.Second)
+	path := requestPath{Requests: []usage.Request{{Steps: []usage.Step{{Region: "us"}}, Compared: []usage.Estimate{
+		{Region: "eu", Total: 9 * second, Wait: 5 * second, Generation: 4 * second},
+		{Region: "tokyo", Excluded: "no-slot"},
+	}}}}
+	got := strings.Join(strings.Fields(path.String()), " ")
+	if want := "EVICTION MARGIN eu 9s 5s - - 4s - - - tokyo no-slot"; !strings.Contains(got, want) {
 		t.Errorf("got %s", got)
 	}
 }

@@ -62,5 +62,6 @@
 //     conversations from overfilling the caches.
 //  8. Special servers: workers.go (routers), ranks.go (data-parallel servers), groups.go (many models on a pod) and
 //     loading.go (models that are loaded on demand).
-//  9. Results: status.go, with the figures of latency.go, speed.go and podsize.go. saved.go carries state over a restart.
+//  9. Results: status.go, with the figures of latency.go, speed.go, crowding.go and podsize.go. saved.go carries state over a
+//     restart.
 package pool

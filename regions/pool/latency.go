@@ -121,6 +121,7 @@ func (l *Lease) measure(now time.Time, out core.Outcome) {
 		if s, ok := l.weigh(now, w); ok {
 			if l.demand.choices == 1 { // the longest of several choices decides their time, and its length is unknown
 				m.speed.whole.samples.Add(now, l.by, s)
+				m.speed.crowding.add(now, l.meanBatch(now), w.took.Seconds()/w.work())
 				m.speed.output.Add(now, int64(s.output), o.HalfLife)
 			}
 			relative = l.recordPace(now, &s)

@@ -32,19 +32,20 @@ type modelSpeed struct {
 	whole speedometer // finished requests
 	start speedometer // first tokens, which show a slowdown sooner, but also have other causes
 
+	crowding crowding
 	output   balance.Mean[int64] // the tokens of a response
 	calls    []*Lease            // the first overdueRun calls, which are not streamed, since the latest call that was served
 	withheld time.Time           // when a stream that withheld tokens last ended
 }
 
-// Speed returns the named model's speed, as its status has it.
-func (p *Pool) Speed(name core.ModelName) core.Speed {
+// Speed returns the named model's speed, as its status has it, and how much each further request in a batch slows the others.
+func (p *Pool) Speed(now time.Time, name core.ModelName) (_ core.Speed, crowding float64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if m := p.models.byName[name]; m != nil {
-		return m.speed.whole.status()
+		return m.speed.whole.status(), m.speed.crowding.value(now, m.speed.whole.usual.Took.Duration())
 	}
-	return core.Speed{}
+	return core.Speed{}, 0
 }
 
 // startStatus returns the speed of first tokens. If a recent stream has withheld tokens, its margin rules out any comparison.
@@ -60,7 +61,7 @@ func (s *modelSpeed) startStatus(now time.Time) core.Speed {
 func (s *modelSpeed) forget() {
 	s.whole.forget()
 	s.start.forget()
-	s.calls = nil
+	s.calls, s.crowding = nil, crowding{}
 }
 
 // update publishes what the latest samples show.

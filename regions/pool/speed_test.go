@@ -84,7 +84,7 @@ func TestSpeedIsSteadyAndFollowsASlowdown(t *testing.T) {
 		if got := slow.StartSpeed.Slowdown(usual.StartSpeed); streams && (got < 2.5 || got > 6) {
 			t.Errorf("first tokens show a slowdown of %.1f", got)
 		}
-		if got := r.pool.Speed("llama"); got != slow.Speed {
+		if got, _ := r.pool.Speed(r.now, "llama"); got != slow.Speed {
 			t.Errorf("the gateway goes by %+v, and directors by %+v", got, slow.Speed)
 		}
 		r.wait(5 * time.Minute)

@@ -286,6 +286,7 @@ func (x *exchange) fillRecord() {
 	a := x.current
 	s := x.stream
 	rec.Outcome, rec.Reason = x.outcome()
+	x.account.Compared = x.search.Compared()
 	if a == nil {
 		return
 	}

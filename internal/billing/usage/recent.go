@@ -131,6 +131,25 @@ type Request struct {
 	LowPriority bool `json:"low_priority,omitempty"`
 	// Base is the base model of an adapter. It is set only with [Filter.Adapters].
 	Base string `json:"base,omitempty"`
+	// Compared holds the times of the latest comparison of regions, the agent's own region first. It is absent if the request had
+	// no choice of region.
+	Compared []Estimate `json:"compared,omitempty"`
+}
+
+// Estimate is how long a gateway expected a request, and the later turns of its conversation, to take in a region.
+type Estimate struct {
+	Region string `json:"region"`
+	// Excluded says why the request could not go there: "no-slot", "would-flood", "other-weights" or "barred". The times are then 0.
+	Excluded string `json:"excluded,omitempty"`
+	// Total is the sum of the other times. The region with the least is chosen.
+	Total      Duration `json:"total_ms"`
+	Wait       Duration `json:"wait_ms"`        // for a slot, and for the pod to read earlier prompts
+	Travel     Duration `json:"travel_ms"`      // the round trip and the upload
+	Reading    Duration `json:"reading_ms"`     // of the uncached part of the prompt
+	Generation Duration `json:"generation_ms"`  // of a typical response, at the region's speed and load
+	LaterTurns Duration `json:"later_turns_ms"` // their travel and generation
+	Eviction   Duration `json:"eviction_ms"`    // reading again what full caches drop
+	Margin     Duration `json:"margin_ms"`      // what a change of region must save
 }
 
 // Step is a part of a request's duration.

@@ -36,6 +36,9 @@ type Region struct {
 	Service time.Duration
 	// Speed is how fast the pods are, regardless of their load.
 	Speed core.Speed
+	// Crowding is what each further request in a pod's batch adds to a request's time, as a fraction of its time alone. Only the
+	// home region's is known, and it stands for all.
+	Crowding float64
 	// Pods counts the pods in rotation, and Requests the requests that are there or on their way. Sent is the number of those
 	// that the home region has sent, minus the number that this region has sent to the home region. Cold is the number that the
 	// home region has sent with long prompts that this region had not cached.
@@ -102,54 +105,25 @@ const (
 	LocalTrouble  Reason = "local-trouble"
 )
 
-// Choose returns the target that saves the most time, if any saves time. Of equal targets, it returns the first. A conversation
-// that has moved stays in its region as long as that saves any time, so that it does not move back and forth between two targets.
-func Choose(req *Request, home *Region, targets []Region) (best Choice) {
+// Choose returns the region in which the request would take the least time. Of equal regions it prefers the home region, and then
+// the first target. It appends the estimates that it has compared to into, the home region's first.
+func Choose(req *Request, home *Region, targets []Region, into []Estimate) (best Choice, compared []Estimate) {
 	c := newComparison(req, home, targets)
-	var mostSaved float64
+	atHome := c.estimate(home)
+	least, compared := atHome, append(into, atHome)
 	for i := range targets {
 		target := &targets[i]
-		if !c.accepts(target) {
-			continue
+		e := Estimate{Region: target.ID, Excluded: c.exclusion(target)}
+		if e.Excluded == "" {
+			e = c.estimate(target)
 		}
-		gains := c.gainsIn(target)
-		saved := gains.total(c.turns)
-		if saved > 0 && target == c.resident {
-			return Choice{Region: target, Reason: CachedThere}
+		if e.Excluded == "" && e.Total() < least.Total() {
+			least, best = e, Choice{Region: target, Reason: e.reason(&atHome)}
 		}
-		if saved > mostSaved {
-			mostSaved = saved
-			best = Choice{Region: target, Reason: gains.reason(c.turns)}
-		}
+		compared = append(compared, e)
 	}
-	return best
-}
-
-// gains holds the seconds that a request saves by going to a target instead of staying at home. A loss is negative.
-type gains struct {
-	wait, reading       float64 // in this turn
-	travel, batch, pace float64 // in each turn
-	room                float64 // in all later turns
-	margin              float64 // in each turn: what the home region must save before a moved conversation returns
-}
-
-// total returns the seconds saved if the whole conversation moves to the target, or if only this turn goes there, whichever is
-// more.
-func (g gains) total(turns float64) float64 {
-	staying := g.wait + g.reading + turns*(g.travel+g.batch+g.pace+g.margin) + g.room
-	visiting := g.wait + min(0, g.reading) + g.travel + min(0, g.batch+g.pace)
-	return max(staying, visiting)
-}
-
-func (g gains) reason(turns float64) Reason {
-	switch most := max(g.wait, turns*(g.batch+g.pace), g.room); {
-	case g.reading > max(0, -turns*g.travel): // the cached text alone pays for the travel
-		return CachedThere
-	case g.wait == most:
-		return ShorterWait
-	case g.room == most:
-		return CacheRoom
-	default:
-		return FasterBatch
+	if best.Region != nil && best.Region == c.resident {
+		best.Reason = CachedThere
 	}
+	return best, compared
 }

@@ -23,6 +23,11 @@ func newScene() scene {
 	}
 }
 
+func (s *scene) choose(targets ...Region) Choice {
+	choice, _ := Choose(&s.req, &s.home, targets, nil)
+	return choice
+}
+
 func TestOtherWeightsGetOnlyWhatTheCachesCannotHold(t *testing.T) {
 	overfill := func(s *scene) {
 		s.setConversation(nil)
@@ -44,11 +49,11 @@ func TestOtherWeightsGetOnlyWhatTheCachesCannotHold(t *testing.T) {
 	} {
 		s := newScene()
 		c.change(&s)
-		if Choose(&s.req, &s.home, []Region{s.target}).Region == nil {
+		if s.choose(s.target).Region == nil {
 			t.Errorf("%s: the request does not leave for the same weights", name)
 		}
 		s.target.OtherWeights = true
-		if leaves := Choose(&s.req, &s.home, []Region{s.target}).Region != nil; leaves != c.leaves {
+		if leaves := s.choose(s.target).Region != nil; leaves != c.leaves {
 			t.Errorf("%s: leaves for other weights: %v", name, leaves)
 		}
 	}
@@ -106,13 +111,13 @@ func TestAConversationDoesNotAlternateBetweenTargets(t *testing.T) {
 	nearer := s.target
 	nearer.ID, nearer.RTT, nearer.Requests, nearer.HasConversation, nearer.Cached = "near", 20*ms, 4, false, 280_000
 	for _, targets := range [][]Region{{s.target, nearer}, {nearer, s.target}} {
-		if got := Choose(&s.req, &s.home, targets).Region; got == nil || got.ID != s.target.ID {
+		if got := s.choose(targets...).Region; got == nil || got.ID != s.target.ID {
 			t.Errorf("the turn goes to %+v", got)
 		}
 	}
 	s.setPaces(1, 6)
 	nearer.Speed = s.home.Speed
-	if got := Choose(&s.req, &s.home, []Region{s.target, nearer}).Region; got == nil || got.ID != nearer.ID {
+	if got := s.choose(s.target, nearer).Region; got == nil || got.ID != nearer.ID {
 		t.Errorf("after its region has turned slow, the turn goes to %+v", got)
 	}
 }
@@ -123,29 +128,29 @@ func TestChoose(t *testing.T) {
 		change func(*scene)
 		want   Reason
 	}{
-		"a much smaller batch":           {func(*scene) {}, FasterBatch},
-		"a difference within chance":     {func(s *scene) { s.setRequests(32, 18) }, stays},
-		"the same after earlier moves":   {func(s *scene) { s.setRequests(32, 18); s.target.Sent = 12 }, FasterBatch},
-		"earlier moves have evened out":  {func(s *scene) { s.setRequests(28, 28); s.target.Sent = 22 }, stays},
-		"as many requests for each pod":  {func(s *scene) { s.home.Pods = 24 }, stays},
-		"a light load of short prompts":  {func(s *scene) { s.setRequests(12, 0); s.req.PromptBytes = 2000 }, stays},
-		"a heavy load of short prompts":  {func(s *scene) { s.setRequests(400, 0); s.req.PromptBytes = 20_000 }, stays},
-		"a target that does not help":    {func(s *scene) { s.target.IsHelper = false }, stays},
-		"a barred target":                {func(s *scene) { s.target.Barred = true }, stays},
-		"a target with slow pods":        {func(s *scene) { s.setPaces(1, 2) }, stays},
-		"a fast model":                   {func(s *scene) { s.home.Service, s.target.Service = 150*ms, 100*ms }, stays},
-		"a long upload":                  {func(s *scene) { s.target.Upload = 5 * time.Second }, stays},
-		"an unknown service time":        {func(s *scene) { s.home.Service = 0 }, stays},
-		"no slot there, and one at home": {func(s *scene) { s.target.HasSlot = false }, stays},
+		"a much smaller batch":            {func(*scene) {}, FasterBatch},
+		"a difference within the margin":  {func(s *scene) { s.setRequests(32, 22) }, stays},
+		"earlier moves have evened out":   {func(s *scene) { s.setRequests(28, 28); s.target.Sent = 22 }, stays},
+		"as many requests for each pod":   {func(s *scene) { s.home.Pods = 24 }, stays},
+		"a light load of short prompts":   {func(s *scene) { s.setRequests(12, 0); s.req.PromptBytes = 2000 }, stays},
+		"short prompts in slowed batches": {func(s *scene) { s.req.PromptBytes, s.home.Crowding = 2000, 0.05 }, FasterBatch},
+		"not if batches cost little":      {func(s *scene) { s.req.PromptBytes, s.home.Crowding = 2000, 0.01 }, stays},
+		"a target that does not help":     {func(s *scene) { s.target.IsHelper = false }, stays},
+		"a barred target":                 {func(s *scene) { s.target.Barred = true }, stays},
+		"a target with slow pods":         {func(s *scene) { s.setPaces(1, 2) }, stays},
+		"a fast model":                    {func(s *scene) { s.home.Service, s.target.Service = 150*ms, 100*ms }, stays},
+		"a long upload":                   {func(s *scene) { s.target.Upload = 5 * time.Second }, stays},
+		"an unknown service time":         {func(s *scene) { s.home.Service = 0 }, stays},
+		"no slot there, and one at home":  {func(s *scene) { s.target.HasSlot = false }, stays},
 
 		"a short prompt leaves slow pods":    {func(s *scene) { s.setPaces(4, 1); s.req.PromptBytes = 2000 }, FasterBatch},
 		"unless the target is as slow now":   {func(s *scene) { s.setPaces(4, 1); s.req.PromptBytes, s.target.Service = 2000, s.home.Service }, stays},
 		"an idle region keeps it as a trial": {func(s *scene) { s.setPaces(4, 1); s.setRequests(0, 0) }, stays},
 
 		"a document is copied for a large gain": {func(s *scene) { s.home.Cached = 72_000 }, FasterBatch},
-		"but not for a small one":               {func(s *scene) { s.home.Cached = 72_000; s.setRequests(42, 12) }, stays},
-		"a busy document is copied for less":    {func(s *scene) { s.setBusyDocument(); s.setRequests(42, 12) }, FasterBatch},
-		"not for a difference within chance":    {func(s *scene) { s.setBusyDocument(); s.setRequests(32, 18) }, stays},
+		"but not for a small one":               {func(s *scene) { s.home.Cached = 72_000; s.setRequests(36, 16) }, stays},
+		"a busy document is copied for less":    {func(s *scene) { s.setBusyDocument(); s.setRequests(36, 16) }, FasterBatch},
+		"not within the margin":                 {func(s *scene) { s.setBusyDocument(); s.setRequests(32, 22) }, stays},
 		"a document returns when the rush ends": {func(s *scene) { s.target.Cached = 72_000; s.setRequests(8, 8) }, stays},
 
 		"a conversation keeps its cache":       {func(s *scene) { s.setConversation(&s.home) }, stays},
@@ -200,7 +205,7 @@ func TestChoose(t *testing.T) {
 	} {
 		s := newScene()
 		c.change(&s)
-		if got := Choose(&s.req, &s.home, []Region{s.target}); got.Reason != c.want || (got.Region == nil) != (c.want == stays) {
+		if got := s.choose(s.target); got.Reason != c.want || (got.Region == nil) != (c.want == stays) {
 			t.Errorf("%s: got %+v, want %q", name, got, c.want)
 		}
 	}
@@ -212,7 +217,7 @@ func TestRequestsFillTheTargetsEvenly(t *testing.T) {
 	far.ID, far.RTT = "tokyo", 200*ms
 	targets := []Region{s.target, far}
 	for range 42 {
-		if to := Choose(&s.req, &s.home, targets).Region; to != nil {
+		if to := s.choose(targets...).Region; to != nil {
 			to.Requests++
 			to.Sent++
 		} else {
@@ -221,5 +226,22 @@ func TestRequestsFillTheTargetsEvenly(t *testing.T) {
 	}
 	if us, tokyo := targets[0].Requests, targets[1].Requests; s.home.Requests != 48 || us < tokyo || us > tokyo+4 {
 		t.Errorf("home has %v requests, us %v and tokyo %v", s.home.Requests, us, tokyo)
+	}
+}
+
+func TestEveryRegionHasAnEstimateOrAnExclusion(t *testing.T) {
+	s := newScene()
+	full, barred := s.target, s.target
+	full.ID, full.HasSlot = "full", false
+	barred.ID, barred.Barred = "barred", true
+	choice, got := Choose(&s.req, &s.home, []Region{full, s.target, barred}, nil)
+	if len(got) != 4 || got[1] != (Estimate{Region: "full", Excluded: NoSlot}) || got[3] != (Estimate{Region: "barred", Excluded: Barred}) {
+		t.Fatalf("compared %+v", got)
+	}
+	if got[0] != (Estimate{Reading: 1.25, Generation: 10}) || got[2].Travel != 0.07 || got[2].Margin != 1.5 {
+		t.Errorf("at home %+v, and in the target %+v", got[0], got[2])
+	}
+	if choice.Region.ID != got[2].Region || got[2].Total() >= got[0].Total() {
+		t.Errorf("chose %s among %+v", choice.Region.ID, got)
 	}
 }

@@ -1,7 +1,7 @@
 // Package soonest chooses the region in which a request will finish soonest. [Choose] compares the home region, whose gateway has
-// the request, with each target: a region to which that gateway may spill over. It counts the round trip, the upload, the wait
-// for a slot, the time to read the uncached part of the prompt, the speed of generation and the room in the prefix caches. A turn
-// is one request of a conversation. Later turns count too, because they are fastest where the conversation is cached.
+// the request, with each target: a region to which that gateway may spill over. A rule either excludes a target (compare.go), or
+// adds a term to a region's [Estimate] (estimate.go and eviction.go). The least total wins. A turn is one request of a
+// conversation. Later turns count too, because they are fastest where the conversation is cached.
 //
 // A target is a helper ([Region.IsHelper]) if directors find it healthy and not slow, and the home region can send most of the
 // model's requests to other regions cheaply. Only a helper is sent a request merely because its pods are faster or its caches

@@ -129,18 +129,17 @@ func copyCost(req *Request, home *Region, targets []Region) float64 {
 	return overflowReadings * tightness * float64(req.Text.Bytes) / req.BytesPerSecond
 }
 
-// withKeepers adjusts a target's gains so that the request prefers the keepers of its text.
-func (c *comparison) withKeepers(g gains, target *Region) gains {
-	saved := max(0, g.reading)
-	g.reading -= saved // having the text cached does not attract the request by itself: outside a keeper, it is soon evicted
+// readingOfText returns the seconds that reading the prompt counts in a region, if its text has keepers.
+func (c *comparison) readingOfText(r *Region) float64 {
+	atHome, there := c.timeToRead(c.home), c.timeToRead(r)
 	switch {
-	case target.Keeps && !c.home.Keeps:
-		g.room = max(0, c.copyCost+min(c.copyCost, saved)-c.margin(target))
+	case !r.Keeps || c.home.Keeps: // a cached text does not attract the request by itself: outside a keeper, it is soon evicted
+		return max(atHome, there)
+	case there < atHome:
+		return max(there, atHome-c.copyCost)
+	default:
 		// The keeper probably has the text already, from other gateways' requests. Reading it therefore counts only while the
 		// keeper has other uncached prompts, so that many new texts at once do not pile up there.
-		g.reading *= target.Cold / target.Pods * coldReadings
-	case c.home.Keeps && !target.Keeps:
-		g.room = -c.copyCost
+		return atHome + (there-atHome)*r.Cold/r.Pods*coldReadings
 	}
-	return g
 }

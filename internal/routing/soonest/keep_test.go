@@ -103,7 +103,7 @@ func TestAQuestionGoesToItsKeeperOnlyIfThatPays(t *testing.T) {
 		s.req.Text = Text{Bytes: 72_000, Fill: 0.9}
 		s.home.Cached, s.target.Keeps = 72_000, true
 		c.change(&s)
-		if leaves := Choose(&s.req, &s.home, []Region{s.target}).Region != nil; leaves != c.leaves {
+		if leaves := s.choose(s.target).Region != nil; leaves != c.leaves {
 			t.Errorf("%s: leaves: %t", name, leaves)
 		}
 	}

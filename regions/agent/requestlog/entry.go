@@ -6,6 +6,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 
@@ -23,6 +24,7 @@ type entry struct {
 	lengths  [borrowedStrings]uint8
 	text     []byte
 	attempts []meter.Attempt
+	compared []soonest.Estimate
 }
 
 const borrowedStrings = 4
@@ -37,6 +39,7 @@ func (e *entry) set(serial uint64, a *meter.Account) {
 	e.serial, e.record, e.received, e.streamed = serial, a.Record, a.Received, a.Streamed
 	e.isLow = a.LowPriority
 	e.attempts = append(e.attempts[:0], a.Attempts...)
+	e.compared = append(e.compared[:0], a.Compared...)
 	e.text = e.text[:0]
 	for i, s := range borrowed(&e.record) {
 		text := clip(*s)
@@ -52,7 +55,18 @@ func (e *entry) request() usage.Request {
 	for i, s := range borrowed(&r.Record) {
 		*s, text = text[:e.lengths[i]], text[e.lengths[i]:]
 	}
+	for i := range e.compared {
+		r.Compared = append(r.Compared, estimateOf(&e.compared[i]))
+	}
 	return r
+}
+
+func estimateOf(e *soonest.Estimate) usage.Estimate {
+	of := func(seconds float64) usage.Duration { return usage.Duration(seconds * float64(time.Second)) }
+	return usage.Estimate{
+		Region: string(e.Region), Excluded: string(e.Excluded), Total: of(e.Total()), Wait: of(e.Wait), Travel: of(e.Travel),
+		Reading: of(e.Reading), Generation: of(e.Generation), LaterTurns: of(e.LaterTurns), Eviction: of(e.Eviction), Margin: of(e.Margin),
+	}
 }
 
 // minGap is the shortest time between attempts that is shown as a step. Choosing a free pod takes less.

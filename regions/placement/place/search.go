@@ -67,7 +67,8 @@ type Search struct {
 	// Forks share the slice, so it is never modified in place.
 	banned []core.PodID
 
-	text soonest.Text // the shared text in its prompt, such as a document; set by the first comparison of regions
+	compared []soonest.Estimate // by the latest comparison of regions
+	text     soonest.Text       // the shared text in its prompt, such as a document; set by the first comparison of regions
 
 	announced       time.Time // when the request first looked for room in a cache
 	heldSince       time.Time // when the request first passed up a free slot to wait for the pod that has its prompt cached

@@ -91,8 +91,13 @@ func (s *Search) compare(now time.Time, wait time.Duration, mayQueue bool) soone
 	}
 	s.countOnce(now, soonest.ReliesOnCache(&home, targets))
 	s.describeOrigins(now, targets)
-	return soonest.Choose(&req, &home, targets)
+	choice, compared := soonest.Choose(&req, &home, targets, slices.Grow(s.compared[:0], 1+len(targets)))
+	s.compared = compared
+	return choice
 }
+
+// Compared returns the estimates of the latest comparison of regions, if there was one. The next overwrites them.
+func (s *Search) Compared() []soonest.Estimate { return s.compared }
 
 // countOnce adds a request of the region's own clients to the traffic statistics for directors. Requests of low priority do not
 // count, because directors move no clients for them.
@@ -133,7 +138,7 @@ func (s *Search) describeLoad(now time.Time, home *soonest.Region, targets []soo
 		home.Requests = float64(requests)
 		home.Pods = float64(count)
 		home.Service = service
-		home.Speed = s.Places.Pool.Speed(req.Model)
+		home.Speed, home.Crowding = s.Places.Pool.Speed(now, req.Model)
 	}
 }
 

@@ -32,7 +32,7 @@ type Pool interface {
 	CachedPrefix(now time.Time, req core.Query) prefix.Outlook
 	Backlog(now time.Time, model core.ModelName, cached int) time.Duration
 	SlotInterval(model core.ModelName) time.Duration
-	Speed(model core.ModelName) core.Speed
+	Speed(now time.Time, model core.ModelName) (_ core.Speed, crowding float64)
 	Occupancy(now time.Time, model core.ModelName) (requests, pods int, service time.Duration)
 
 	// Whether their caches have room for a conversation.

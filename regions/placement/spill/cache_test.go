@@ -50,10 +50,10 @@ func localWith(blocks int) *prefix.Outlook {
 func warmest(s *Spiller, now time.Time, req core.Query, local *prefix.Outlook) core.RegionID {
 	home := soonest.Region{Cached: local.Cached, Continues: local.Longest.Continues, Evicted: local.Evicted}
 	targets, _ := s.Targets(now, &req, nil)
-	return chosenID(soonest.Choose(&soonest.Request{BytesPerSecond: local.BytesPerSecond}, &home, targets))
+	return chosenID(soonest.Choose(&soonest.Request{PromptBytes: req.PromptBytes, BytesPerSecond: local.BytesPerSecond}, &home, targets, nil))
 }
 
-func chosenID(choice soonest.Choice) core.RegionID {
+func chosenID(choice soonest.Choice, _ []soonest.Estimate) core.RegionID {
 	if choice.Region == nil {
 		return ""
 	}
@@ -154,7 +154,7 @@ func TestBacklogSpillsOnlyToASoonerRegion(t *testing.T) {
 		targets, areCurrent := s.Targets(epoch.Add(c.age), &core.Query{Request: core.Request{Model: "llama", AllowedRegions: c.only}}, nil)
 		var got core.RegionID
 		if areCurrent {
-			got = chosenID(soonest.Choose(&soonest.Request{}, &soonest.Region{Backlog: c.backlog}, targets))
+			got = chosenID(soonest.Choose(&soonest.Request{}, &soonest.Region{Backlog: c.backlog}, targets, nil))
 		}
 		if got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
 )
 
 // Account is a request's record while the request runs. The gateway passes it to the proxy in the
@@ -57,6 +58,8 @@ type Account struct {
 	// Streamed reports that the output was a stream, and NoSlot that the request takes no slot.
 	Streamed, NoSlot bool
 	LowPriority      bool
+	// Compared holds the times by which the request's region was chosen, if there was a choice.
+	Compared []soonest.Estimate
 	// Attempts lists the attempts that have ended; see [Account.AddAttempt].
 	Attempts     []Attempt
 	firstAttempt [1]Attempt
