@@ -40,9 +40,8 @@ type Region struct {
 	// home region's is known, and it stands for all.
 	Crowding float64
 	// Pods counts the pods in rotation, and Requests the requests that are there or on their way. Sent is the number of those
-	// that the home region has sent, minus the number that this region has sent to the home region. Cold is the number that the
-	// home region has sent with long prompts that this region had not cached.
-	Pods, Requests, Sent, Cold float64
+	// that the home region has sent, minus the number that this region has sent to the home region.
+	Pods, Requests, Sent float64
 
 	// Cached is how many bytes of the prompt a pod there is expected to have cached. Continues means that those bytes are an
 	// earlier turn of the request's conversation.
@@ -51,8 +50,6 @@ type Region struct {
 	// Evicted is how many bytes recent turns had to read again on average, because the cache had evicted them.
 	Evicted float64
 	Room    Room
-	// Free is the share of the caches that conversations leave free, or 1 if that is unknown.
-	Free float64
 
 	// HasSlot means that a slot is free there, and within the home region's spillover budget. MayQueue means that the request may
 	// wait in that region's queue if there is no such slot.
@@ -61,7 +58,7 @@ type Region struct {
 	// there.
 	HasConversation bool
 	// IsHelper means that the request may go there merely to finish sooner; see the package comment. Keeps means that the region
-	// is one of those chosen to cache the request's shared text; see [Keepers].
+	// is one of those chosen to cache the request's shared text; see [MarkKeepers].
 	IsHelper, Keeps bool
 	// HasCacheRoom means that the request has no room in the home region's caches, and has room in this region's.
 	HasCacheRoom bool

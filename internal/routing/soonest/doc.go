@@ -6,7 +6,7 @@
 // A target is a helper ([Region.IsHelper]) if directors find it healthy and not slow, and the home region can send most of the
 // model's requests to other regions cheaply. Only a helper is sent a request merely because its pods are faster or its caches
 // emptier, or to wait in its queue. [Traffic] tells directors whether the home region can forward cheaply, and how
-// much of its load is conversations. [Keepers] keeps a document that many requests share from being cached in every region.
+// much of its load is conversations. [MarkKeepers] keeps a document that many requests share from being cached in every region.
 //
 // The package has no clock, lock or I/O. Judge a change with "make drill-regions" and "make bench-regions".
 package soonest

@@ -106,8 +106,10 @@ func (c *comparison) wait(r *Region) float64 {
 func (c *comparison) reading(r *Region) float64 {
 	atHome, there := c.timeToRead(c.home), c.timeToRead(r)
 	switch {
-	case c.copyCost > 0:
-		return c.readingOfText(r)
+	case c.copyCost > 0 && r.Keeps && !c.home.Keeps:
+		return max(there, atHome-c.copyCost)
+	case c.copyCost > 0: // a cached text does not attract the request by itself: outside a keeper, it is soon evicted
+		return max(atHome, there)
 	case r.HasCacheRoom: // the home region's cache is full, and will evict its copy anyway
 		return min(atHome, there)
 	case c.turns > 1:

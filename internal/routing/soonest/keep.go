@@ -6,8 +6,6 @@ import (
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
-
-	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // When the caches are short of room, a text that many requests share, such as a document, should be cached in as few regions as
@@ -24,17 +22,6 @@ const (
 	// keeperLoad is the share of a keeper's long prompts that one text may account for. A more popular text gets another keeper.
 	keeperLoad = 0.4
 
-	// A hash divides a few dozen texts unevenly. Each request that a region gets beyond its share of the free cache room
-	// therefore lowers the logarithm of its hash weight by surplusStep, which moves texts to other regions. That effect fades
-	// over about surplusMemory requests. A region's caches count as having at least the fraction leastFree free.
-	surplusStep   = 0.03
-	surplusMemory = 1000
-	leastFree     = 0.1
-
-	// A keeper that must first read the text looks slower the more such uncached prompts it already has: the time to read the
-	// text counts coldReadings times for each of them per pod.
-	coldReadings = 2
-
 	// usualRegions is enough capacity for the regions of most comparisons.
 	usualRegions = 5
 )
@@ -50,19 +37,13 @@ type Text struct {
 	Fill float64
 	// HasEvicted means that those caches have evicted prompts in recent minutes.
 	HasEvicted bool
-	// Free is the home region's [Region.Free].
+	// Free is the share of those caches that conversations leave free, or 1 if that is unknown.
 	Free float64
 }
 
-// Keepers chooses, for each shared text of one model, the few regions that should cache it: its keepers. Each gateway has its
-// own. The zero value is ready to use.
-type Keepers struct {
-	surplus map[core.RegionID]float64 // the requests that each region has got beyond its share
-}
-
-// Mark sets [Region.Keeps] on the text's keepers. It marks none if the text is so popular that it needs every region. isNew means
-// that this is the first call for the request, which then counts toward the keepers' load.
-func (k *Keepers) Mark(text Text, home *Region, targets []Region, isNew bool) {
+// MarkKeepers sets [Region.Keeps] on the few regions that should cache a text. It marks none if the text is so popular that it
+// needs every region.
+func MarkKeepers(text Text, home *Region, targets []Region) {
 	among := append(make([]*Region, 0, usualRegions), home)
 	for i := range targets {
 		if targets[i].IsHelper && !targets[i].OtherWeights {
@@ -77,42 +58,22 @@ func (k *Keepers) Mark(text Text, home *Region, targets []Region, isNew bool) {
 		var first *Region
 		highest := -1.0
 		for _, r := range among {
-			if claim := k.claim(text.Key, r); !r.Keeps && claim > highest {
-				first, highest = r, claim
+			if score := claim(text.Key, r); !r.Keeps && score > highest {
+				first, highest = r, score
 			}
 		}
 		first.Keeps = true
 	}
-	if isNew {
-		k.count(among, needed)
-	}
 }
 
 // claim returns a region's weighted rendezvous hash score for a text. The share of all texts for which a region scores highest
-// equals its share of the weights.
-func (k *Keepers) claim(text uint64, region *Region) float64 {
+// equals its share of the pods.
+func claim(text uint64, region *Region) float64 {
 	var pair [16]byte
 	binary.LittleEndian.PutUint64(pair[:], text)
 	binary.LittleEndian.PutUint64(pair[8:], xxhash.Sum64String(string(region.ID)))
 	uniform := (float64(xxhash.Sum64(pair[:])>>11) + 0.5) / (1 << 53)
-	return region.Pods * math.Exp(-surplusStep*k.surplus[region.ID]) / -math.Log(uniform)
-}
-
-func (k *Keepers) count(among []*Region, keepers int) {
-	if k.surplus == nil {
-		k.surplus = map[core.RegionID]float64{}
-	}
-	var room float64
-	for _, r := range among {
-		room += r.Pods * max(leastFree, r.Free)
-	}
-	for _, r := range among {
-		surplus := k.surplus[r.ID]*(1-1.0/surplusMemory) - r.Pods*max(leastFree, r.Free)/room
-		if r.Keeps {
-			surplus += 1 / float64(keepers)
-		}
-		k.surplus[r.ID] = surplus
-	}
+	return region.Pods / -math.Log(uniform)
 }
 
 // copyCost returns the seconds that evictions would cost if the request ran in a region that is not a keeper of its text. It
@@ -127,19 +88,4 @@ func copyCost(req *Request, home *Region, targets []Region) float64 {
 	}
 	tightness := max(0, min(1, req.Text.Fill)-free) / (1 - free)
 	return overflowReadings * tightness * float64(req.Text.Bytes) / req.BytesPerSecond
-}
-
-// readingOfText returns the seconds that reading the prompt counts in a region, if its text has keepers.
-func (c *comparison) readingOfText(r *Region) float64 {
-	atHome, there := c.timeToRead(c.home), c.timeToRead(r)
-	switch {
-	case !r.Keeps || c.home.Keeps: // a cached text does not attract the request by itself: outside a keeper, it is soon evicted
-		return max(atHome, there)
-	case there < atHome:
-		return max(there, atHome-c.copyCost)
-	default:
-		// The keeper probably has the text already, from other gateways' requests. Reading it therefore counts only while the
-		// keeper has other uncached prompts, so that many new texts at once do not pile up there.
-		return atHome + (there-atHome)*r.Cold/r.Pods*coldReadings
-	}
 }

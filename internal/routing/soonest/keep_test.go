@@ -1,8 +1,6 @@
 package soonest
 
 import (
-	"math"
-	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
@@ -11,13 +9,13 @@ import (
 )
 
 func threeRegions() []Region {
-	return []Region{{ID: "eu", Pods: 4, Free: 1, IsHelper: true}, {ID: "us", Pods: 4, Free: 1, IsHelper: true}, {ID: "tokyo", Pods: 4, Free: 1, IsHelper: true}}
+	return []Region{{ID: "eu", Pods: 4, IsHelper: true}, {ID: "us", Pods: 4, IsHelper: true}, {ID: "tokyo", Pods: 4, IsHelper: true}}
 }
 
 // keepersOf returns the sorted keepers of a text, as the gateway of the first region sees them.
-func keepersOf(k *Keepers, text Text, fleet []Region, isNew bool) (ids []core.RegionID) {
+func keepersOf(text Text, fleet []Region) (ids []core.RegionID) {
 	fleet = slices.Clone(fleet)
-	k.Mark(text, &fleet[0], fleet[1:], isNew)
+	MarkKeepers(text, &fleet[0], fleet[1:])
 	for _, r := range fleet {
 		if r.Keeps {
 			ids = append(ids, r.ID)
@@ -35,11 +33,11 @@ func TestGatewaysAgreeOnKeepersAndALossMovesOnlyItsTexts(t *testing.T) {
 	kept := map[core.RegionID]int{}
 	for key := range uint64(4000) {
 		text := Text{Key: key}
-		keeper := keepersOf(new(Keepers), text, fleet, false)
-		if other := keepersOf(new(Keepers), text, reversed, false); len(keeper) != 1 || !slices.Equal(keeper, other) {
+		keeper := keepersOf(text, fleet)
+		if other := keepersOf(text, reversed); len(keeper) != 1 || !slices.Equal(keeper, other) {
 			t.Fatalf("text %d: one gateway chooses %v, and another %v", key, keeper, other)
 		}
-		if after := keepersOf(new(Keepers), text, fleet[:2], false); keeper[0] != "tokyo" && !slices.Equal(keeper, after) {
+		if after := keepersOf(text, fleet[:2]); keeper[0] != "tokyo" && !slices.Equal(keeper, after) {
 			t.Fatalf("text %d moves from %v to %v when tokyo is lost", key, keeper, after)
 		}
 		kept[keeper[0]]++
@@ -51,7 +49,7 @@ func TestGatewaysAgreeOnKeepersAndALossMovesOnlyItsTexts(t *testing.T) {
 
 func TestABusyTextHasMoreKeepers(t *testing.T) {
 	for share, want := range map[float64]int{0.05: 1, 0.2: 2, 0.5: 0} { // none is marked if all are needed
-		if got := keepersOf(new(Keepers), Text{Key: 1, Share: share}, threeRegions(), false); len(got) != want {
+		if got := keepersOf(Text{Key: 1, Share: share}, threeRegions()); len(got) != want {
 			t.Errorf("a text with %g of the prompts has the keepers %v, want %d", share, got, want)
 		}
 	}
@@ -61,24 +59,8 @@ func TestOnlyHelpersWithTheSameWeightsKeepTexts(t *testing.T) {
 	fleet := append(threeRegions(), Region{ID: "mumbai", Pods: 40})
 	fleet[2].OtherWeights = true
 	for key := range uint64(100) {
-		if got := keepersOf(new(Keepers), Text{Key: key}, fleet, true); len(got) != 1 || got[0] != "eu" && got[0] != "us" {
+		if got := keepersOf(Text{Key: key}, fleet); len(got) != 1 || got[0] != "eu" && got[0] != "us" {
 			t.Fatalf("text %d has the keepers %v", key, got)
-		}
-	}
-}
-
-func TestAFewTextsAreDividedByTheFreeRoom(t *testing.T) {
-	fleet := threeRegions()
-	fleet[1].Free, fleet[2].Free = 0.5, 0.5
-	for seed := range uint64(20) {
-		r, k, got := rand.New(rand.NewPCG(seed, 0)), new(Keepers), map[core.RegionID]float64{}
-		for i := range 1500 {
-			if keeper := keepersOf(k, Text{Key: 100*seed + r.Uint64N(30)}, fleet, true); i >= 500 {
-				got[keeper[0]] += 0.001
-			}
-		}
-		if math.Abs(got["eu"]-0.5) > 0.05 || math.Abs(got["us"]-0.25) > 0.05 {
-			t.Errorf("seed %d: the shares are %v, want a half for eu and a quarter for the others", seed, got)
 		}
 	}
 }
@@ -96,7 +78,6 @@ func TestAQuestionGoesToItsKeeperOnlyIfThatPays(t *testing.T) {
 		"a slow link":              {func(s *scene) { s.target.Upload = 4 * time.Second }, false},
 		"home keeps it too":        {func(s *scene) { s.home.Keeps = true }, false},
 		"the keeper has no slot":   {func(s *scene) { s.target.HasSlot = false }, false},
-		"the keeper reads others":  {func(s *scene) { s.target.Cold = 16 }, false},
 	} {
 		s := newScene()
 		s.setRequests(24, 24)

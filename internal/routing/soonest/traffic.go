@@ -51,8 +51,6 @@ func ReliesOnCache(home *Region, targets []Region) bool {
 // Traffic summarizes a model's recent requests at one gateway, for the status that directors plan from. The zero value has seen
 // no requests, and assumes that they can be forwarded.
 type Traffic struct {
-	Keepers Keepers
-
 	all, stuck, turns float64
 	networks          conversingNetworks
 	faded             time.Time

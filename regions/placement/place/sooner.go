@@ -87,7 +87,7 @@ func (s *Search) compare(now time.Time, wait time.Duration, mayQueue bool) soone
 		s.describeLoad(now, &home, targets)
 	}
 	if req.Text.Bytes > 0 {
-		home.Keeps = s.Places.Spill.MarkKeepers(s.Query.Model, req.Text, home, targets, !s.counted)
+		soonest.MarkKeepers(req.Text, &home, targets)
 	}
 	s.countOnce(now, soonest.ReliesOnCache(&home, targets))
 	s.describeOrigins(now, targets)
@@ -124,7 +124,7 @@ func (s *Search) describeCaches(now time.Time, req *soonest.Request, home *soone
 		longest := prefix.Longer(local.Longest, s.Places.Spill.SentBefore(now, s.Query, targets))
 		s.text = s.Places.Pool.AskText(now, s.Query, longest)
 	}
-	req.Text, home.Free = s.text, s.text.Free
+	req.Text = s.text
 }
 
 func (s *Search) describeLoad(now time.Time, home *soonest.Region, targets []soonest.Region) {

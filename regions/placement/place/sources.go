@@ -76,8 +76,6 @@ type Spiller interface {
 	Targets(now time.Time, req *core.Query, into []soonest.Region) (targets []soonest.Region, areCurrent bool)
 	// SentBefore returns the longest prefix of the request's prompt that was sent to any of the targets before.
 	SentBefore(now time.Time, req *core.Query, targets []soonest.Region) prefix.Match
-	// MarkKeepers marks the targets that should cache a text that many requests share; see [soonest.Keepers.Mark].
-	MarkKeepers(model core.ModelName, text soonest.Text, home soonest.Region, targets []soonest.Region, isNew bool) (isKeptHere bool)
 	// Rooms returns how full the targets' caches are.
 	Rooms(now time.Time, req *core.Query) []conversations.Target
 	// CountRequest records a request of the region's own clients.

@@ -32,7 +32,6 @@ func (l *Lease) recordPromptLocked(now time.Time, req *core.Request) {
 	s, region := l.spiller, l.target.Region
 	l.forecast = prefix.Forecast{Match: s.opts.Prefixes.Find(now, holder(region), req), PromptBytes: req.PromptBytes, By: sender.Of(req)}
 	l.retention = s.retentionLocked(region, req)
-	l.isCold = conversations.Counts(req) && 2*l.forecast.Whole.Bytes < req.PromptBytes
 	s.opts.Prefixes.Add(now, holder(region), req)
 }
 
@@ -42,17 +41,6 @@ func (s *Spiller) SentBefore(now time.Time, req *core.Query, targets []soonest.R
 		longest = prefix.Longer(longest, s.opts.Prefixes.Find(now, holder(targets[i].ID), &req.Request))
 	}
 	return longest
-}
-
-// MarkKeepers marks the targets that should cache a text that many requests share, and reports whether this region should; see
-// [soonest.Keepers.Mark].
-func (s *Spiller) MarkKeepers(model core.ModelName, text soonest.Text, home soonest.Region, targets []soonest.Region, isNew bool) (isKeptHere bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if traffic := s.traffic[model]; traffic != nil {
-		traffic.Keepers.Mark(text, &home, targets, isNew)
-	}
-	return home.Keeps
 }
 
 // rtt returns the round-trip time to a region.

@@ -47,7 +47,7 @@ func (s *Spiller) describeLoadLocked(now time.Time, req *core.Query, t *core.Spi
 	inRegion := func(load core.MilliSlots) float64 {
 		return float64(load) / float64(core.Slots(1)) * float64(max(1, s.agents))
 	}
-	target := soonest.Region{ID: t.Region, RTT: s.rttOf(t), Sent: inRegion(used.inFlight), Cold: inRegion(used.cold)}
+	target := soonest.Region{ID: t.Region, RTT: s.rttOf(t), Sent: inRegion(used.inFlight)}
 	target.Upload = s.linkLocked(t.Region).consider(now, req.BodyBytes)
 	target.HasSlot = used.mayAsk(now, req.Class, false) && used.withOneMore() <= partOf(t.Budget, s.index+position, s.agents)
 	m := s.statusOf(t, req)
@@ -59,7 +59,6 @@ func (s *Spiller) describeLoadLocked(now time.Time, req *core.Query, t *core.Spi
 	target.Requests = max(0, float64(m.InFlight)+float64(m.Queued)+unreported)
 	target.Service = m.Residence.Duration()
 	target.Speed = m.Speed
-	target.Free = 1 - float64(min(m.ContextTokens, m.CacheTokens))/float64(max(1, m.CacheTokens))
 	target.Wait = m.Wait.Duration()
 	target.Backlog = m.TTFT.Duration()
 	if !target.HasSlot && m.Slots > 0 {

@@ -37,9 +37,6 @@ func (l *Lease) countLocked(now time.Time, by core.MilliSlots) *usage {
 	if l.low {
 		used.lowInFlight += by
 	}
-	if l.isCold {
-		used.cold += by
-	}
 	if l.hasResort {
 		used.withResort += by
 	}
@@ -71,7 +68,6 @@ type Lease struct {
 
 	// These are set only if the request has prompt hashes.
 	forecast  prefix.Forecast
-	isCold    bool              // the prompt is long, and mostly new to the region
 	retention *prefix.Retention // guarded by the spiller's lock
 }
 

@@ -26,7 +26,6 @@ type usage struct {
 	lowInFlight      core.MilliSlots // the part of inFlight that has low priority
 	out, lowOut      core.MilliSlots // the parts of inFlight and lowInFlight that would run here if there were more local pods
 	withResort       core.MilliSlots // the part of inFlight that a hosted provider could serve
-	cold             core.MilliSlots // the part of inFlight whose long prompts were new to the region
 	full, fullForLow backoff         // after refusals of a slot
 	queueFull        backoff         // after refusals of a place in the queue
 }

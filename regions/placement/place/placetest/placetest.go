@@ -68,11 +68,6 @@ func (NoTargets) Targets(_ time.Time, _ *core.Query, into []soonest.Region) ([]s
 // Rooms implements [place.Spiller].
 func (NoTargets) Rooms(time.Time, *core.Query) []conversations.Target { return nil }
 
-// MarkKeepers implements [place.Spiller].
-func (NoTargets) MarkKeepers(core.ModelName, soonest.Text, soonest.Region, []soonest.Region, bool) bool {
-	return false
-}
-
 // SentBefore implements [place.Spiller].
 func (NoTargets) SentBefore(time.Time, *core.Query, []soonest.Region) prefix.Match {
 	return prefix.Match{}
