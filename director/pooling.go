@@ -14,10 +14,6 @@ import (
 // ([core.ModelStatus.StickyShare]) is the share of its clients' load that the plan may leave to be forwarded. The rest must fit
 // in the region. If it does not, directors move clients by DNS, which spares their requests a hop.
 
-// A pooled region is busy if its requests per pod exceed the mean of all helpers by 1/busyPart. It then gets a larger part of its
-// spillover targets' free slots.
-const busyPart = 4
-
 // floodLevel is the utilization of the whole fleet, in millionths and including queued requests, from which the plan moves no
 // clients out of a pooled region.
 const floodLevel = 1_500_000
@@ -31,8 +27,6 @@ func (p *planner) markPooled(m core.ModelName, supply []Supply) {
 		return
 	}
 	var helpers []*Supply
-	var load core.MilliSlots
-	var pods int64
 	for i := range supply {
 		have := &supply[i]
 		if !p.isSound(i, have) {
@@ -42,20 +36,16 @@ func (p *planner) markPooled(m core.ModelName, supply []Supply) {
 		if have.helps = have.Slowdown == 0; have.helps {
 			have.conversing = have.status.Conversing.All()
 			helpers = append(helpers, have)
-			load += have.Now
-			pods += have.pods
 		}
 	}
 	for _, have := range helpers {
 		if have.pooled = have.seeksHelp && len(helpers) > 1; !have.pooled {
 			continue
 		}
-		evenLoad := core.MilliSlots(mulDiv(int64(load), have.pods, pods))
 		have.stickyShare = have.status.StickyShare
 		if have.stickyShare == core.Whole {
 			have.conversing = nil // all of its clients stay anyway
 		}
-		have.isBusy = have.Now > evenLoad+evenLoad/busyPart
 	}
 }
 

@@ -152,10 +152,9 @@ func (s *Service) doubtfulSlots(from, to int) core.MilliSlots {
 const provenStep = 8
 
 // spillClaim returns a region's weight when a target's free capacity is divided among the regions that spill to it. A region that
-// is busy or has a queue counts as much as all others together, because equal parts of a small target would be less than a slot
-// each.
+// has a queue counts as much as all others together, because equal parts of a small target would be less than a slot each.
 func (s *Service) spillClaim(region int) core.MilliSlots {
-	if have := &s.Supply[region]; have.isBusy || have.Tier == Fit && have.Wait.Duration() > longWait {
+	if have := &s.Supply[region]; have.Tier == Fit && have.Wait.Duration() > longWait {
 		return core.MilliSlots(max(1, len(s.Supply)-2))
 	}
 	return 1

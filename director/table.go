@@ -119,12 +119,10 @@ type Supply struct {
 	status          *core.ModelStatus
 	pods            int64
 	hasLearnedSlots bool
-	// pooled and stickyShare are explained in pooling.go. isBusy means that a pooled region has clearly more requests per pod
-	// than the others. helps means that the region is healthy and not slow, so others may send it requests just to finish them
-	// sooner. seeksHelp means that it is healthy, and that its gateways can forward requests cheaply.
-	pooled, isBusy   bool
-	helps, seeksHelp bool
-	stickyShare      core.Permille
+	// pooled and stickyShare are explained in pooling.go. helps means that the region is healthy and not slow, so others may send
+	// it requests just to finish them sooner. seeksHelp means that it is healthy, and that its gateways can forward requests cheaply.
+	pooled, helps, seeksHelp bool
+	stickyShare              core.Permille
 	// usesCaches means that the region's clients rely on its prefix caches. conversing lists the client networks that stay with
 	// their conversations; see conversing.go.
 	usesCaches bool
