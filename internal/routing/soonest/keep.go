@@ -37,8 +37,6 @@ type Text struct {
 	Fill float64
 	// HasEvicted means that those caches have evicted prompts in recent minutes.
 	HasEvicted bool
-	// Free is the share of those caches that conversations leave free, or 1 if that is unknown.
-	Free float64
 }
 
 // MarkKeepers sets [Region.Keeps] on the few regions that should cache a text. It marks none if the text is so popular that it

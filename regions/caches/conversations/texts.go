@@ -58,7 +58,7 @@ func (l *Ledger) Ask(now time.Time, req *core.Request, longest prefix.Match, evi
 	if uses == 0 || isDoubtful || isNew {
 		return soonest.Text{}
 	}
-	text := soonest.Text{Key: prefix.TextKey(req, bytes), Bytes: bytes, Share: uses / (d.prompts + priorPrompts), Free: 1}
+	text := soonest.Text{Key: prefix.TextKey(req, bytes), Bytes: bytes, Share: uses / (d.prompts + priorPrompts)}
 	if !l.KnowsSize() {
 		return text
 	}
@@ -71,6 +71,5 @@ func (l *Ledger) Ask(now time.Time, req *core.Request, longest prefix.Match, evi
 		d.evicted = now
 	}
 	text.HasEvicted = now.Sub(d.evicted) < evictionMemory
-	text.Free = max(0, 1-float64(l.here.tokens)/float64(l.size))
 	return text
 }
