@@ -24,6 +24,7 @@ func (pi *promptIndex) describeCache(now time.Time, b *backend, req *core.Query,
 	b.cache.match = pi.match(now, b, &req.Request)
 	c.Cached = b.expectCached(now, &req.Request, b.cache.match)
 	c.Continues = b.cache.match.Continues
+	c.Prefill -= b.backlog(now) - b.unread(now)
 	c.ServiceBytes = b.model.latency.serviceBytes()
 	c.Parallel = b.parallel()
 }

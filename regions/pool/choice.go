@@ -57,13 +57,13 @@ func (b *backend) candidate(now time.Time, open int) (c balance.Candidate, room 
 	}
 	c.InFlight = c.ModelInFlight
 	c.Slots = c.ModelSlots
-	c.Prefill = b.unread(now)
+	c.Prefill = b.backlog(now)
 	admits := b.admits(open)
 	others := b.pod.groups.restingRoom - b.group.room
 	for _, g := range b.pod.groups.awake {
 		for _, other := range g.awake {
 			if other != b {
-				c.Prefill += other.unread(now)
+				c.Prefill += other.backlog(now)
 			}
 		}
 		if g != b.group {

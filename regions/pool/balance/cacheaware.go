@@ -25,9 +25,6 @@ const (
 	// of the waits that other moved requests cause.
 	rereadWeight = 24
 
-	// A shared text costs sharedWeight times as much as a history, because both of its copies stay in use.
-	sharedWeight = 1.5
-
 	// Each such prompt that a pod has to read first adds behindWeight times the cost of reading again. Unread bytes also count
 	// behindWeight times as text in use. While all pods are behind, as after a cold start, a move only adds to their work.
 	behindWeight = 3
@@ -38,7 +35,7 @@ const (
 
 	// copyShare of a history counts as text in use on its new pod, for each request that the reading would delay. Up to half as
 	// much of any copy counts for the request itself. A long history therefore does not move only to avoid a few short chats.
-	copyShare = 0.3
+	copyShare = 0.2
 
 	// The bytes that a request adds to cached text cost 1 + churnWeight times as much on a pod that has the mean of recent text
 	// as on one that has none, which fills the caches evenly. A pod counts as at most maxChurn times that mean, because at light load one pod
@@ -61,7 +58,7 @@ const (
 	ownDelayWeight = rereadWeight * (1 + laterRequests) / 2
 
 	// A stream's wait behind other prompts counts firstTokenWeight times. Such waits make up most of the slowest first tokens.
-	firstTokenWeight = 1.5
+	firstTokenWeight = 1.25
 
 	// maxAhead bounds the requests for whose slots a wait is counted. Pods with longer queues are all overloaded, and a move
 	// between them would only add work.
@@ -159,9 +156,8 @@ func (p *placement) copyCost(c *Candidate) float64 {
 	onCandidate := float64(c.RecentBytes + behindWeight*c.Prefill)
 	onCandidate += copyShare * (readingShare*missing/2 + history*float64(c.InFlight))
 	onHolder := float64(p.holder.RecentBytes)
-	// Later requests make up for a copy on an emptier pod. They do so sooner for a history, whose old copy is not used again.
-	forHistory, forShared := relativeUse(onCandidate, onHolder), relativeUse(onCandidate, onHolder+shared*p.demand(c))
-	paid := history*forHistory*square(forHistory) + sharedWeight*shared*square(forShared)
+	paid := history * paidShare(onCandidate, onHolder)
+	paid += shared * paidShare(onCandidate, onHolder+shared*p.demand(c))
 
 	behind := float64(c.Prefill) / float64(max(1, p.promptBytes))
 	return rereadWeight * paid * (1 + behindWeight*behind)
@@ -175,10 +171,10 @@ func (p *placement) demand(c *Candidate) float64 {
 	return (steady + burst) / usesPerCopy / float64(max(1, p.copies))
 }
 
-// relativeUse returns the text in use on the pod that would get a copy, relative to that on the pod that has the text. It is at
-// most 1.
-func relativeUse(onCandidate, onHolder float64) float64 {
-	return onCandidate / max(onCandidate, onHolder)
+// paidShare returns how much of a copy's cost counts, given the text in use on the pod that would get the copy and on the
+// pod that has the text. Later requests make up for the rest.
+func paidShare(onCandidate, onHolder float64) float64 {
+	return square(onCandidate / max(onCandidate, onHolder))
 }
 
 func square(x float64) float64 { return x * x }

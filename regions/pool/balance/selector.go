@@ -39,7 +39,8 @@ type Candidate struct {
 	// zero both mean typical; twice Whole means twice as slow.
 	Pace core.Permille
 	// Prefill is the number of prompt bytes that the pod has yet to read. They belong to the
-	// streams, of all agents, that await their first token on the pod.
+	// streams, of all agents, that await their first token on the pod. For a request with prompt hashes, the part that
+	// the pod should have read by now is left out.
 	Prefill int
 	// Cached is how many leading bytes of the request's prompt the pod probably
 	// has in its prefix cache. Continues means that they were the whole prompt of
