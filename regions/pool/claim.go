@@ -84,6 +84,7 @@ func (p *Pool) claim(now time.Time, req *core.Query) (*Lease, Refusal) {
 	choice.discountCrowdedCaches(now, req, withRoom)
 	p.keepToRoomLocked(now, choice, m, req)
 	choice.preferLargeContexts(m, req)
+	choice.preferRoomyCaches(m, req)
 	longest := p.prompts.describeSharing(now, choice, req)
 	i := choice.trialPod(now, req)
 	if i < 0 {

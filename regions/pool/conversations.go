@@ -180,6 +180,17 @@ func (p *Pool) keepToRoomLocked(now time.Time, choice *podChoice, m *model, req 
 	choice.prefer(hasRoom)
 }
 
+// preferRoomyCaches drops the candidates whose caches a long conversation would overfill, unless that leaves none or the
+// request has reserved cache memory. Equal caches need no such rule, because the selector fills them evenly.
+func (choice *podChoice) preferRoomyCaches(m *model, req *core.Query) {
+	t := m.ledger.Waiting(req.Announced)
+	if t == nil || m.ledger.Reserved(t) != 0 || !m.ledger.HasUnequalCaches() {
+		return
+	}
+	meanFill := m.ledger.MeanFill(t)
+	choice.prefer(func(b *backend) bool { return !m.ledger.Overfills(t, b.pod.ledgerName(), meanFill) })
+}
+
 // startTurn records in the model's ledger that req has started on the lease's pod. A prompt that the ledger does not track
 // is reported only to the meter that measures the size of the pod's cache.
 func (l *Lease) startTurn(now time.Time, req *core.Query) {

@@ -4,7 +4,7 @@
 // reading prompts again.
 //
 // A [Ledger] holds the latest [Turn] of each conversation of one model. From those turns it tells what each pod
-// still has cached, whether the conversation should move to another region, and whether it must wait for room. The
+// still has cached, which pods a conversation should avoid, whether it should move to another region, and whether it must wait for room. The
 // agents (gateway processes) of a region exchange their turns, so that all of them decide alike.
 //
 // # Terms
@@ -28,7 +28,7 @@
 //
 //  1. turn.go and ledger.go: the life of a turn, and the ledger that records it.
 //  2. union.go: how the memory of several turns is summed, with shared text counted once.
-//  3. kept.go: how much of a prompt a pod has not evicted yet.
+//  3. kept.go: how much of a prompt a pod has not evicted yet. fill.go: which pods a conversation should avoid.
 //  4. move.go: how much room a conversation finds here and in other regions, and when it should move.
 //     texts.go: the texts that requests share, and how much room they need.
 //  5. overflow.go and hold.go: the operator's setting, and which turns wait for room.

@@ -242,7 +242,7 @@ func (l *Ledger) remove(t *Turn) {
 }
 
 // KnowsSize reports whether the ledger has pods, and knows the size of every pod's cache. Otherwise the ledger makes no turn
-// wait for room, and advises against no region.
+// wait for room, and advises against no pod or region.
 func (l *Ledger) KnowsSize() bool { return l.size > 0 }
 
 // IsEmpty reports whether the ledger has no turn.

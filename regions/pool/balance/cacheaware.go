@@ -53,12 +53,9 @@ const (
 	// halvingBytes is about the context that halves the speed of a batch, whether or not the context was cached.
 	halvingBytes = 1_000_000
 
-	// ownDelayWeight is the cost of a delay that affects only the request itself. The request then waits for a slot on its own
-	// pod about twice as long as an idle pod would need to read the text.
+	// ownDelayWeight is the cost of a delay that affects only the request itself. The request then waits for its own pod
+	// about twice as long as an idle pod would need to read the text.
 	ownDelayWeight = rereadWeight * (1 + laterRequests) / 2
-
-	// A stream's wait behind other prompts counts firstTokenWeight times. Such waits make up most of the slowest first tokens.
-	firstTokenWeight = 1.25
 
 	// maxAhead bounds the requests for whose slots a wait is counted. Pods with longer queues are all overloaded, and a move
 	// between them would only add work.
@@ -138,7 +135,7 @@ func (p *placement) cost(c *Candidate) float64 {
 
 	ownDelay := slowness(c)*(1+roundsAhead(c))*service - service
 	if p.streams {
-		ownDelay += firstTokenWeight * float64(c.Prefill)
+		ownDelay += float64(c.Prefill)
 	}
 	return delayed*(reading+crowding+p.copyCost(c)) + ownDelayWeight*ownDelay
 }

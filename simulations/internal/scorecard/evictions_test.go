@@ -45,9 +45,11 @@ func TestNoRequestWaitsForAPodThatHasEvictedItsText(t *testing.T) {
 	}
 }
 
-func TestTextStaysOnAPodThatKeepsMoreThanItReports(t *testing.T) {
+// A few documents are read again before the first hits beyond the reported size show that it is wrong.
+func TestGatewayLearnsThatAPodKeepsMoreThanItReports(t *testing.T) {
 	m := overflowingDocuments(t, 320_000)
 	m.Offloads = true
+	m.Ramp = 200 * time.Second
 	for _, m.Cache = range []Cache{CacheReported, CacheUnreported} {
 		_, ours := m.overSeeds(Untuned)
 		_, theirs := m.overSeeds(LLMDRule)
