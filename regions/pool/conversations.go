@@ -254,11 +254,13 @@ func (b *backend) ledgerPod(stated int64) conversations.Pod {
 	case stated > 0:
 		pod.Tokens = stated
 		pod.Proven = stated
-		pod.Evicts = true
+		pod.EvictsAt = stated
 	case pod.Meter != nil:
 		pod.Tokens = pod.Meter.Estimate.Tokens(b.cache.reported)
 		pod.Proven = pod.Meter.Estimate.Assured()
-		pod.Evicts = pod.Meter.Estimate.Evicts()
+		if pod.Meter.Estimate.Evicts() {
+			pod.EvictsAt = pod.Tokens
+		}
 	}
 	if b.facts.Engine == "" || pod.Tokens == 0 && pod.Proven == 0 {
 		return pod

@@ -57,7 +57,7 @@ type Estimate struct {
 	began   time.Time // when the last period did
 	judged  time.Time
 
-	hitsBeyond bool // of late, text beyond the reported size has been hit
+	hitsBeyond bool // recent requests have had hits deeper than the reported size
 
 	hasHitAll bool      // some window has had no misses
 	collapsed time.Time // since when the misses have contradicted the proof

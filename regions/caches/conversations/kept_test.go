@@ -14,7 +14,7 @@ import (
 // meteredRegion returns a region of one pod, for which each agent has its own meter.
 func meteredRegion(tokens int) *region {
 	r := newRegion(Spill)
-	r.pods = []Pod{{Name: 1, Tokens: int64(tokens), Evicts: true}}
+	r.pods = []Pod{{Name: 1, Tokens: int64(tokens), EvictsAt: int64(tokens)}}
 	r.meters = map[*Ledger]*cachesize.Estimator{}
 	for _, l := range []*Ledger{r.a, r.b} {
 		r.meters[l] = &cachesize.Estimator{Estimate: &cachesize.Estimate{Shown: cachesize.Shown{Reported: int64(tokens)}}}
@@ -102,9 +102,21 @@ func TestTextFromBeforeTheAgentsStartIsKeptUntilTheCacheHasTurnedOver(t *testing
 
 func TestCacheOfDoubtfulSizeKeepsAllText(t *testing.T) {
 	r := meteredRegion(100 * k)
-	r.pods[0].Evicts = false
+	r.pods[0].EvictsAt = 0
 	r.pass(time.Second)
 	for text := range 10 {
+		r.end(r.a, r.send(r.a, prompt(text, 20*k, 0)))
+	}
+	if share := keptShare(r.a, prompt(0, 20*k, 0)); share < 1 {
+		t.Errorf("%.2f of the text is kept", share)
+	}
+}
+
+func TestModelThatSharesACacheIsJudgedByTheWholeSize(t *testing.T) {
+	r := meteredRegion(100 * k)
+	r.pods[0] = r.pods[0].Sharing(10*k, 60*k)
+	r.pass(time.Second)
+	for text := range 4 {
 		r.end(r.a, r.send(r.a, prompt(text, 20*k, 0)))
 	}
 	if share := keptShare(r.a, prompt(0, 20*k, 0)); share < 1 {

@@ -27,8 +27,9 @@ type Pod struct {
 	Name   Name
 	Tokens int64 // the estimated size of the pod's cache, or 0 if the size is unknown
 	Proven int64 // the number of tokens that the cache is known to hold
-	// Evicts means that the text beyond Tokens is taken as lost; see [cachesize.Estimate.Evicts].
-	Evicts bool
+	// EvictsAt is the depth beyond which text is taken as lost, or 0; see [cachesize.Estimate.Evicts]. Like the meter, it covers
+	// all the models that share the cache.
+	EvictsAt int64
 	// Meter measures the cache's real size. If it is not nil, the ledger reports to it each turn that any agent sends the pod.
 	Meter *cachesize.Estimator
 }
