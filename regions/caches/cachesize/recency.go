@@ -103,7 +103,8 @@ func (r *recency) close(blocks []uint32) {
 	}
 }
 
-// add makes a prompt the most recent text, when its request starts (isOpen) and when it ends. It forgets the text that is deeper than horizon.
+// add makes a prompt the most recent text, when its request starts (isOpen) and when it ends. It forgets the text that is
+// deeper than horizon.
 func (r *recency) add(p Prompt, isOpen bool, horizon int64) {
 	if r.blocks == nil {
 		r.blocks = map[uint32]block{}

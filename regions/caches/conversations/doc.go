@@ -4,8 +4,8 @@
 // reading prompts again.
 //
 // A [Ledger] holds the latest [Turn] of each conversation of one model. From those turns it tells what each pod
-// still has cached, which pods a conversation should avoid, whether it should move to another region, and whether it must wait for room. The
-// agents (gateway processes) of a region exchange their turns, so that all of them decide alike.
+// still has cached, which pods a conversation should avoid, whether it should move to another region, and whether it must
+// wait for room. The agents (gateway processes) of a region exchange their turns, so that all of them decide alike.
 //
 // # Terms
 //

@@ -38,8 +38,8 @@ const (
 	copyShare = 0.2
 
 	// The bytes that a request adds to cached text cost 1 + churnWeight times as much on a pod that has the mean of recent text
-	// as on one that has none, which fills the caches evenly. A pod counts as at most maxChurn times that mean, because at light load one pod
-	// may have had all requests.
+	// as on one that has none, which fills the caches evenly. A pod counts as at most maxChurn times that mean, because at light
+	// load one pod may have had all requests.
 	churnWeight = 3
 	maxChurn    = 2
 
