@@ -107,7 +107,8 @@ const (
 func Choose(req *Request, home *Region, targets []Region, into []Estimate) (best Choice, compared []Estimate) {
 	c := newComparison(req, home, targets)
 	atHome := c.estimate(home)
-	least, compared := atHome, append(into, atHome)
+	least := atHome
+	into = append(into, atHome)
 	for i := range targets {
 		target := &targets[i]
 		e := Estimate{Region: target.ID, Excluded: c.exclusion(target)}
@@ -117,10 +118,10 @@ func Choose(req *Request, home *Region, targets []Region, into []Estimate) (best
 		if e.Excluded == "" && e.Total() < least.Total() {
 			least, best = e, Choice{Region: target, Reason: e.reason(&atHome)}
 		}
-		compared = append(compared, e)
+		into = append(into, e)
 	}
 	if best.Region != nil && best.Region == c.resident {
 		best.Reason = CachedThere
 	}
-	return best, compared
+	return best, into
 }
