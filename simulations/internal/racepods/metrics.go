@@ -18,6 +18,8 @@ const (
 `
 	pageFormat = `%svllm:generation_tokens_total{engine="%d",model_name=%q} %d
 vllm:cache_config_info{block_size="%d",engine="%[2]d",kv_cache_size_tokens="%[6]d",num_gpu_blocks="%d"} 1
+vllm:prefix_cache_queries_total{engine="%[2]d",model_name=%[3]q} %[8]d
+vllm:prefix_cache_hits_total{engine="%[2]d",model_name=%[3]q} %[9]d
 `
 	// typeLines precede the series of the first rank.
 	typeLines = `# TYPE vllm:num_requests_running gauge
@@ -25,6 +27,8 @@ vllm:cache_config_info{block_size="%d",engine="%[2]d",kv_cache_size_tokens="%[6]
 # TYPE vllm:kv_cache_usage_perc gauge
 # TYPE vllm:generation_tokens_total counter
 # TYPE vllm:cache_config_info gauge
+# TYPE vllm:prefix_cache_queries_total counter
+# TYPE vllm:prefix_cache_hits_total counter
 `
 )
 
@@ -45,7 +49,8 @@ func (p *pod) serveMetrics(w http.ResponseWriter, r *http.Request) error {
 	if p.rank == 0 {
 		fmt.Fprint(w, typeLines)
 	}
-	fmt.Fprintf(w, pageFormat, gauges, p.rank, p.Model, p.generated.Load(), p.BlockSize, p.Blocks*p.BlockSize, p.Blocks)
+	fmt.Fprintf(w, pageFormat, gauges, p.rank, p.Model, p.generated.Load(), p.BlockSize, p.Blocks*p.BlockSize, p.Blocks,
+		p.queried.Load(), p.hit.Load())
 	return nil
 }
 

@@ -1,8 +1,10 @@
 package main
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -35,6 +37,8 @@ type pod struct {
 	open      atomic.Int64 // requests, if it is one of several ranks
 	generated atomic.Int64
 	gauges    gaugeCache
+
+	queried, hit atomic.Int64 // tokens of prompts, in all and from the cache
 }
 
 func (p *pod) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -89,13 +93,31 @@ func (p *pod) generate(w http.ResponseWriter, r *http.Request) error {
 // relay copies a stream without delay, and counts its tokens.
 func (p *pod) relay(w http.ResponseWriter, stream io.Reader) {
 	controller := http.NewResponseController(w)
-	buffer := make([]byte, 4096)
-	for controller.Flush() == nil {
-		n, err := stream.Read(buffer)
-		p.generated.Add(int64(bytes.Count(buffer[:n], []byte(`"content"`))))
-		_, _ = w.Write(buffer[:n]) // the next flush reports a failure
+	lines := bufio.NewReader(stream)
+	for lines.Buffered() > 0 || controller.Flush() == nil {
+		line, err := lines.ReadBytes('\n')
+		p.count(line)
+		_, _ = w.Write(line) // the next flush reports a failure
 		if err != nil {
 			return
 		}
+	}
+}
+
+// count adds a line of a response to the counters. vLLM counts a prompt when it starts, but a worker tells its hits only
+// in the usage at the end.
+func (p *pod) count(line []byte) {
+	p.generated.Add(int64(bytes.Count(line, []byte(`"content"`))))
+	var event struct {
+		Usage struct {
+			Prompt  int64 `json:"prompt_tokens"`
+			Details struct {
+				Cached int64 `json:"cached_tokens"`
+			} `json:"prompt_tokens_details"`
+		}
+	}
+	if bytes.Contains(line, []byte(`"prompt_tokens"`)) && json.Unmarshal(bytes.TrimPrefix(line, []byte("data:")), &event) == nil {
+		p.queried.Add(event.Usage.Prompt)
+		p.hit.Add(event.Usage.Details.Cached)
 	}
 }

@@ -21,19 +21,20 @@ func post(p *pod, path, body string) string {
 }
 
 func TestPodShowsItsWorker(t *testing.T) {
+	const usage = "\n\n" + `data: {"usage":{"prompt_tokens":50,"prompt_tokens_details":{"cached_tokens":32}}}`
 	dynamo := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/metrics" {
 			fmt.Fprint(w, "# HELP\nvllm:num_requests_running{worker_id=\"7\"} 3\n")
 			return
 		}
-		fmt.Fprintf(w, `{"content":%q}`, r.Header.Get(workerHeader))
+		fmt.Fprintf(w, `{"content":%q}`+usage, r.Header.Get(workerHeader))
 	}))
 	defer dynamo.Close()
 	p := &pod{
 		config: config{Model: "m", FrontendURL: dynamo.URL, MetricsURL: dynamo.URL + "/metrics", WorkerID: "7"},
 		client: dynamo.Client(),
 	}
-	if got := post(p, "/v1/chat/completions", "{}"); got != `{"content":"7"}` {
+	if got := post(p, "/v1/chat/completions", "{}"); got != `{"content":"7"}`+usage {
 		t.Errorf("got %s, want the response of worker 7", got)
 	}
 	page := post(p, "/metrics", "")
@@ -41,6 +42,8 @@ func TestPodShowsItsWorker(t *testing.T) {
 		`vllm:num_requests_running{engine="0",model_name="m"} 3`,
 		`vllm:num_requests_waiting{engine="0",model_name="m"} 0`,
 		`vllm:generation_tokens_total{engine="0",model_name="m"} 1`,
+		`vllm:prefix_cache_queries_total{engine="0",model_name="m"} 50`,
+		`vllm:prefix_cache_hits_total{engine="0",model_name="m"} 32`,
 	} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the metrics lack %s:\n%s", want, page)
