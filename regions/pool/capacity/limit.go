@@ -41,6 +41,7 @@ type Limit struct {
 
 	waited   bool      // requests were waiting in the previous report
 	running  int       // running sequences in the previous report
+	served   uint64    // Load.Served in the previous report
 	blocked  int       // running sequences while requests keep waiting; otherwise 0
 	byQueue  int       // running sequences when the pod last stopped starting more; 0 if it never did
 	step     int       // the last increase of byQueue at full load
@@ -88,6 +89,8 @@ type Load struct {
 	// Stalled means that requests are waiting for longer than the prompts ahead of them explain, so the
 	// pod is out of slots or memory.
 	Stalled bool
+	// Served counts the requests that the pod has completed.
+	Served uint64
 	// Service is the mean time that a request holds a slot, or 0 if unknown.
 	Service time.Duration
 	// Plateau is the latest [Limit.Plateau] of any pod of the model, or 0.
@@ -101,8 +104,9 @@ type Load struct {
 //
 // A queue alone does not show how many sequences fit, because the requests may only be waiting for
 // the prefill of earlier prompts. The queue sets a lasting limit only if the pod has stalled (see
-// Load.Stalled), or if the running count is unchanged and at least l.peak. That limit then rises
-// gradually, and is dropped if the pod goes on to run more.
+// Load.Stalled), or if the running count is unchanged and at least l.peak. Below minBatch, a request
+// must also have ended meanwhile, because none starts while the pod reads one long prompt. The limit
+// then rises gradually, and is dropped if the pod goes on to run more.
 //
 // A pod that queues at its peak, and at exactly the count where a pod of the model has stopped before,
 // has reached its engine's maximum batch size. That setting does not depend on the workload, so the
@@ -122,7 +126,8 @@ func (l Limit) Queue(load Load, now time.Time) Limit {
 	}
 	atPeak := waiting > 0 && running >= l.peak
 	l.plateau = 0
-	if atPeak && l.waited && running == l.running {
+	mayBeReading := running < minBatch && load.Served == l.served
+	if atPeak && l.waited && running == l.running && !mayBeReading {
 		l.plateau = l.blocked
 	}
 	switch since := now.Sub(l.adjusted); {
@@ -152,7 +157,7 @@ func (l Limit) Queue(load Load, now time.Time) Limit {
 	if waiting == 0 {
 		l.peak = max(l.peak, running)
 	}
-	l.waited, l.running = waiting > 0, running
+	l.waited, l.running, l.served = waiting > 0, running, load.Served
 	return l
 }
 
@@ -163,7 +168,7 @@ func (l Limit) Started(running int) Limit {
 }
 
 // Plateau returns the pod's running sequences if the last two reports showed a queue and that same
-// count, which is also the most that the pod has run. Otherwise it returns 0.
+// count, which is also the most that the pod has run; see [Limit.Queue]. Otherwise it returns 0.
 func (l Limit) Plateau() int { return l.plateau }
 
 // Batch returns the engine's maximum batch size, or 0 if it is unknown. [Limit.Slots] exceeds it while it is tested.

@@ -31,15 +31,20 @@ func TestLimit(t *testing.T) {
 		"a mistaken maximum": {
 			{0, 2, 9, 0, 256}, {1, 2, 9, 0, 2}, {2, 2, 0, 0, 3}, {3, 3, 0, 0, 5}, {4, 5, 0, 0, 9}, {5, 9, 0, 0, 17},
 		},
-		"slow prompts":    {{0, 2, 9, 0, 256}, {1, 2, 9, 0, 2}, {2, 3, 8, 0, 5}, {3, 11, 0, 0, 256}},
-		"one long prompt": {{0, 40, 0, 0, 256}, {1, 3, 2, 0, 256}, {2, 2, 4, 0, 2}, {3, 6, 0, 0, 256}},
-		"stalled":         {{0, 40, 0, 0, 256}, {1, 3, 2, 0, 256}, {2, 2, 4, 0, 2}, {3, 6, 0, 0, 30}},
-		"never no slot":   {{0, 0, 1, 0, 256}, {1, 0, 1, 0, 1}, {2, 1, 1, 1000, 1}},
+		"slow prompts":     {{0, 2, 9, 0, 256}, {1, 2, 9, 0, 2}, {2, 3, 8, 0, 5}, {3, 11, 0, 0, 256}},
+		"one long prompt":  {{0, 40, 0, 0, 256}, {1, 3, 2, 0, 256}, {2, 2, 4, 0, 2}, {3, 6, 0, 0, 256}},
+		"the first prompt": {{0, 1, 1, 0, 256}, {1, 1, 1, 0, 1}, {2, 1, 1, 0, 1}, {3, 1, 0, 0, 256}},
+		"stalled":          {{0, 40, 0, 0, 256}, {1, 3, 2, 0, 256}, {2, 2, 4, 0, 2}, {3, 6, 0, 0, 30}},
+		"never no slot":    {{0, 0, 1, 0, 256}, {1, 0, 1, 0, 1}, {2, 1, 1, 1000, 1}},
 	} {
 		var l capacity.Limit
 		for _, r := range reports {
 			now := time.Unix(int64(1_700_000_000+r.at), 0)
-			l = l.Memory(r.running, r.kv, now).Queue(capacity.Load{Running: r.running, Waiting: r.waiting, Stalled: name == "stalled", Service: time.Second}, now)
+			load := capacity.Load{Running: r.running, Waiting: r.waiting, Stalled: name == "stalled", Service: time.Second}
+			if name != "the first prompt" {
+				load.Served = uint64(r.at)
+			}
+			l = l.Memory(r.running, r.kv, now).Queue(load, now)
 			if got := l.Slots(256); got != r.want {
 				t.Errorf("%s: %d slots after %+v", name, got, r)
 			}

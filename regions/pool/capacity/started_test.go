@@ -10,7 +10,7 @@ func TestGaugesOutweighACountOfStreams(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
 	report := func(running, waiting int) {
 		now = now.Add(time.Second)
-		load := Load{Running: running, Waiting: waiting}
+		load := Load{Running: running, Waiting: waiting, Served: uint64(now.Unix())}
 		e.Reported(now, e.Size(now, Given{Gauged: true, Default: 8}), Report{Load: load, KV: 100, Known: running + waiting})
 	}
 	for range 20 {
