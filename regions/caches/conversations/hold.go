@@ -99,9 +99,9 @@ func (l *Ledger) admitHeld(now time.Time) {
 	}
 }
 
-// admit tries to reserve room for t, an own turn that is held, and puts t in line for a pod if there is none. It admits t
-// without a reservation if t has waited for LongestHold, if no pod can serve t, if the size of a cache is unknown, or if the
-// setting is no longer [Wait].
+// admit tries to reserve room for t, an own turn that is held, first on its last pod and then on any other. It puts t in line
+// for a pod if there is none. It admits t without a reservation if t has waited for LongestHold, if no pod can serve t, if
+// the size of a cache is unknown, or if the setting is no longer [Wait].
 func (l *Ledger) admit(now time.Time, t *Turn) {
 	home := l.byPod[t.Pod]
 	if home == nil || !t.mayUse(t.Pod) {
@@ -114,12 +114,8 @@ func (l *Ledger) admit(now time.Time, t *Turn) {
 	}
 	t.usable = l.usableFor(now, t)
 	to := home
-	switch {
-	case home.takes(now, t):
-	case t.homeless:
+	if !home.takes(now, t) {
 		to = l.roomiest(t, func(c *cache) bool { return c.takes(now, t) })
-	default:
-		to = l.roomiest(t, func(c *cache) bool { return c.spares(t) })
 	}
 	if to == nil {
 		t.Pod = home.Name
@@ -186,11 +182,6 @@ func (c *cache) takes(now time.Time, t *Turn) bool {
 	return c.busy.tokens <= c.share(t.rising(now, idleShare, overdueIdleShare)) || c.fits(t)
 }
 
-// spares reports whether the cache has enough spare room to take t, whose conversation belongs to another pod.
-func (c *cache) spares(t *Turn) bool {
-	return c.first == nil && c.room() >= c.share(spareShare) && c.fits(t)
-}
-
 // Reserved returns the pod on which [Ledger.Hold] has found room for a turn, or 0 if the turn may use any pod.
 func (l *Ledger) Reserved(t *Turn) Name {
 	if t.mayUse == nil || t.countedIn.placed == nil {
@@ -203,7 +194,7 @@ func (l *Ledger) Reserved(t *Turn) Name {
 // pod with spare room, and on a pod that the ledger does not know.
 func (l *Ledger) Allows(t *Turn, pod Name) bool {
 	c := l.byPod[pod]
-	return c == nil || pod == t.Pod || c.spares(t)
+	return c == nil || pod == t.Pod || c.first == nil && c.room() >= c.share(spareShare) && c.fits(t)
 }
 
 // mustYield reports whether t's conversation must give up its place in the cache now that t has ended. It must if the pod's
