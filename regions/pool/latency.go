@@ -114,7 +114,7 @@ func (l *Lease) measure(now time.Time, out core.Outcome) {
 	m.latency.addResponse(now, &out, service, running, o.HalfLife)
 	m.loading.measure(now, &out, running, &l.arrival)
 	if withholds(&out) {
-		m.speed.withheld = now
+		m.speed.recordWithheld(now, l.by)
 	}
 	relative := 1.0
 	if w, ok := l.sampleWork(&out, running.Duration()); ok {

@@ -8,6 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
+	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
 const (
@@ -35,7 +36,9 @@ type modelSpeed struct {
 	crowding crowding
 	output   balance.Mean[int64] // the tokens of a response
 	calls    []*Lease            // the first overdueRun calls, which are not streamed, since the latest call that was served
-	withheld time.Time           // when a stream that withheld tokens last ended
+
+	withholders sender.Recent // the senders of streams that withheld tokens
+	withheld    time.Time     // when such a stream last may have distorted start
 }
 
 // Speed returns the named model's speed, as its status has it, and how much each further request in a batch slows the others.
@@ -48,7 +51,18 @@ func (p *Pool) Speed(now time.Time, name core.ModelName) (_ core.Speed, crowding
 	return core.Speed{}, 0
 }
 
-// startStatus returns the speed of first tokens. If a recent stream has withheld tokens, its margin rules out any comparison.
+// recordWithheld records the end of a stream that withheld tokens, whose first token may have been late on a fast pod. That is
+// harmless while few senders have such streams and another has none, because [atypicalSenders] then finds those that are late.
+func (s *modelSpeed) recordWithheld(now time.Time, by sender.ID) {
+	s.withholders.Add(now, by)
+	others := s.start.samples.BySender(now.Add(-evidenceFor))
+	delete(others, by)
+	if s.withholders.Since(now.Add(-speedLife)) > sender.Doubted(1+len(others)) {
+		s.withheld = now
+	}
+}
+
+// startStatus returns the speed of first tokens. If withheld tokens may have distorted it, its margin rules out any comparison.
 func (s *modelSpeed) startStatus(now time.Time) core.Speed {
 	out := s.start.status()
 	if out.IsKnown() && now.Sub(s.withheld) < speedLife {

@@ -19,6 +19,7 @@ type workload struct {
 	read           float64 // the tokens that the pod reads while it generates one
 	slower         float64
 	streams        bool
+	hidden         int // tokens that the pod generates before the first one that it sends
 }
 
 var chats = workload{prompt: 1000, output: 250, read: 200, slower: 1, streams: true}
@@ -32,7 +33,7 @@ func (w workload) slowerBy(factor float64) workload {
 func (r *region) serveOne(rng *rand.Rand, key string, w workload) {
 	prompt, output := 1+int(w.prompt*math.Exp(0.7*rng.NormFloat64())), 1+int(w.output*math.Exp(0.8*rng.NormFloat64()))
 	token := w.slower * math.Exp(0.15*rng.NormFloat64()) * float64(20*time.Millisecond)
-	ttft := time.Duration(token * (1 + float64(prompt)/w.read))
+	ttft := time.Duration(token * (1 + float64(prompt)/w.read + float64(w.hidden)))
 	took := ttft + time.Duration(token*float64(output))
 	l := r.start(core.Query{Request: core.Request{Key: key, Streams: w.streams, PromptBytes: 4 * prompt}})
 	if w.streams {
@@ -40,7 +41,11 @@ func (r *region) serveOne(rng *rand.Rand, key string, w workload) {
 	} else {
 		ttft = took
 	}
-	l.Done(r.now, core.Outcome{End: core.EndServed, TTFT: ttft, Took: took, Parts: w.streams, PromptTokens: prompt, OutputTokens: output})
+	out := core.Outcome{End: core.EndServed, TTFT: ttft, Took: took, Parts: w.streams, PromptTokens: prompt, OutputTokens: output + w.hidden}
+	if w.streams {
+		out.Events = output
+	}
+	l.Done(r.now, out)
 }
 
 // serveFor serves four requests a second, and returns how often a published speed changed.
@@ -310,6 +315,42 @@ func TestSpeedResistsTwoSenders(t *testing.T) {
 					t.Fatalf("%s: after %d s the speed is %v, and was %v", name, i/4, is, was)
 				}
 			}
+		}
+	}
+}
+
+func TestFewSendersCannotHideLateFirstTokens(t *testing.T) {
+	reasoning := chats
+	reasoning.hidden = 1000
+	for name, c := range map[string]struct {
+		withholders, others int
+		isCompared          bool
+	}{
+		"one of two":    {1, 1, true},
+		"two of five":   {2, 3, true},
+		"the only one":  {1, 0, false},
+		"both":          {2, 0, false},
+		"three of four": {3, 1, false},
+	} {
+		r, rng := newRegion(t, "a=llama:64"), rand.New(rand.NewPCG(5, 6))
+		plain, _ := settledRegion(t, chats)
+		serve := func(seconds int, slower float64) float64 {
+			for range seconds {
+				for i := range c.others {
+					r.serveOne(rng, fmt.Sprint("chats", i), chats.slowerBy(slower))
+				}
+				for i := range c.withholders {
+					r.serveOne(rng, fmt.Sprint("reasoning", i), reasoning.slowerBy(slower))
+				}
+				r.wait(time.Second)
+			}
+			return r.status().StartSpeed.Slowdown(plain.status().StartSpeed)
+		}
+		if got := serve(120, 1); got != 1 {
+			t.Errorf("%s: withheld tokens show a slowdown of %.1f", name, got)
+		}
+		if got := serve(20, 6); got > 2.5 != c.isCompared {
+			t.Errorf("%s: first tokens that take six times as long show a slowdown of %.1f", name, got)
 		}
 	}
 }
