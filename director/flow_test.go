@@ -62,6 +62,19 @@ func TestCapacityScalesWithServiceTime(t *testing.T) {
 	}
 }
 
+// Demand is divided among cells by their requests. The load of long requests must not be put down to a cell that sends many short ones.
+func TestLongRequestsElsewhereMoveNoClients(t *testing.T) {
+	w := newWorld()
+	w.in.Settled = true
+	short, long := model("llama", 20, 10, 0), model("llama", 200, 100, 0)
+	short.Residence, long.Residence = 2e6, 20e6
+	w.region("short", 0, short).probe("short", 0, 2).region("long", 9, long).probe("long", 0, 2)
+	w.in.Demand.Cells = map[core.ModelName]map[core.CellID]int64{"llama": {"c0": 1_000_000, "c9": 1_000_000}}
+	if got := share(w.plan(epoch), "llama", 0, "short"); got != rowEntries {
+		t.Errorf("the half-empty region keeps %d of its %d buckets", got, rowEntries)
+	}
+}
+
 // TestOverflowTieIsStable checks that a new region moves no load between two old ones that are equally far from an
 // overflowing cell.
 func TestOverflowTieIsStable(t *testing.T) {

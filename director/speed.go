@@ -7,7 +7,8 @@ import (
 )
 
 // relativeSpeed is each region's per-slot throughput, where the median region is 1000. It makes load and capacity
-// comparable between slow and fast GPUs.
+// comparable between regions. It comes from service times and not from [core.Speed], because demand is counted in requests, and a
+// slot serves fewer of them both on a slow GPU and if they are long.
 type relativeSpeed []core.Permille
 
 // relativeSpeeds compares each region's service time with the median of the best tier.
