@@ -104,9 +104,10 @@ type Load struct {
 //
 // A queue alone does not show how many sequences fit, because the requests may only be waiting for
 // the prefill of earlier prompts. The queue sets a lasting limit only if the pod has stalled (see
-// Load.Stalled), or if the running count is unchanged and at least l.peak. Below minBatch, a request
-// must also have ended meanwhile, because none starts while the pod reads one long prompt. The limit
-// then rises gradually, and is dropped if the pod goes on to run more.
+// Load.Stalled), or if the running count is unchanged and at least l.peak. A count below minBatch
+// may be unchanged only because the pod reads one long prompt, so a request must also have ended
+// meanwhile, unless a pod has stopped at that count before. The limit then rises gradually, and is
+// dropped if the pod goes on to run more.
 //
 // A pod that queues at its peak, and at exactly the count where a pod of the model has stopped before,
 // has reached its engine's maximum batch size. That setting does not depend on the workload, so the
@@ -126,7 +127,7 @@ func (l Limit) Queue(load Load, now time.Time) Limit {
 	}
 	atPeak := waiting > 0 && running >= l.peak
 	l.plateau = 0
-	mayBeReading := running < minBatch && load.Served == l.served
+	mayBeReading := running < minBatch && running != load.Plateau && load.Served == l.served
 	if atPeak && l.waited && running == l.running && !mayBeReading {
 		l.plateau = l.blocked
 	}
