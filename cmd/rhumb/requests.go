@@ -253,8 +253,12 @@ func describeRequest(r *usage.Request) string {
 	add("Ended", r.Time.Local().Format(timeLayout))
 	add("Outcome", describeOutcome(string(r.Outcome), r.Reason, r.Status))
 	for _, s := range r.Steps {
-		if s.Why != "" {
-			add("Left for", s.Region+", because "+cmp.Or(spilloverReasons[s.Why], s.Why))
+		switch why := cmp.Or(spilloverReasons[s.Why], s.Why); {
+		case why == "":
+		case s.Result == core.EndNotStarted.String():
+			add("Tried", s.Region+", because "+why+"; it did not start the request")
+		default:
+			add("Left for", s.Region+", because "+why)
 		}
 		if s.EngineError != "" {
 			add("Error", destination(s.Pod, s.Region, s.Provider)+": "+s.EngineError)

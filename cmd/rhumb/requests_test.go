@@ -51,6 +51,13 @@ func TestRequestSaysWhyItLeftItsRegion(t *testing.T) {
 	}
 }
 
+func TestRequestDidNotLeaveForARegionThatGaveItBack(t *testing.T) {
+	got := describeRequest(&usage.Request{Steps: []usage.Step{{Region: "us", Why: "shorter-wait", Result: "not-started"}}})
+	if want := "Tried:     us, because the request was expected to wait less there; it did not start the request"; !strings.Contains(got, want) {
+		t.Errorf("got %s", got)
+	}
+}
+
 func TestRequestShowsTheTimesThatWereCompared(t *testing.T) {
 	const second = usage.Duration(time.Second)
 	path := requestPath{Requests: []usage.Request{{Steps: []usage.Step{{Region: "us"}}, Compared: []usage.Estimate{

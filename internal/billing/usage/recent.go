@@ -132,7 +132,7 @@ type Request struct {
 	// Base is the base model of an adapter. It is set only with [Filter.Adapters].
 	Base string `json:"base,omitempty"`
 	// Compared holds the times of the latest comparison of regions, the agent's own region first. It is absent if the request had
-	// no choice of region.
+	// no choice of region, had nothing to gain elsewhere, or left for another reason than those times.
 	Compared []Estimate `json:"compared,omitempty"`
 }
 

@@ -213,6 +213,9 @@ func (s *Search) leaseRegion(now time.Time, req core.Query, must bool, reason so
 func (s *Search) leased(now time.Time, lease SpillLease, reason soonest.Reason) {
 	s.known, s.found, s.reason = true, Place{Region: lease}, reason
 	s.spills, s.lastSpill = s.spills+1, now
+	if reason == soonest.NoLocalPod || reason == soonest.LocalTrouble || reason == soonest.QueueOverflow {
+		s.compared = s.compared[:0] // the times have not chosen this region
+	}
 }
 
 // refuse ends the search without a destination. A model that another region has is reported as

@@ -93,10 +93,14 @@ func (s *Search) compare(now time.Time, wait time.Duration, mayQueue bool) soone
 	s.describeOrigins(now, targets)
 	choice, compared := soonest.Choose(&req, &home, targets, slices.Grow(s.compared[:0], 1+len(targets)))
 	s.compared = compared
+	if compared[0].Total() == 0 { // no region could gain anything, so the request's time was not estimated
+		s.compared = compared[:0]
+	}
 	return choice
 }
 
-// Compared returns the estimates of the latest comparison of regions, if there was one. The next overwrites them.
+// Compared returns the estimates of the latest comparison of regions, if that has decided where the request went. The next
+// comparison overwrites them.
 func (s *Search) Compared() []soonest.Estimate { return s.compared }
 
 // countOnce adds a request of the region's own clients to the traffic statistics for directors. Requests of low priority do not

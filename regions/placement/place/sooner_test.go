@@ -84,6 +84,30 @@ func TestOnlyAPortableRequestLeavesForAFasterBatch(t *testing.T) {
 	}
 }
 
+func TestOnlyAComparisonThatDecidesIsReported(t *testing.T) {
+	for name, c := range map[string]struct {
+		pods  []core.PodID
+		helps bool
+		want  string
+		times int
+	}{
+		"a faster batch":  {[]core.PodID{"a"}, true, "region eu", 2},
+		"nothing to gain": {[]core.PodID{"a"}, false, "pod a", 0},
+		"no local pod":    {nil, true, "region eu", 0},
+	} {
+		peer := idleEU("eu")
+		if peer.target.IsHelper = c.helps; c.pods == nil {
+			peer.target.Requests = 40 // as busy as this region seems
+		}
+		places := &place.Places{Pool: crowdedPods{podsOf(8, c.pods...)}, Spill: peer, SpilledIn: new(place.SpilledIn)}
+		s := &place.Search{Places: places, Query: &core.Query{Request: core.Request{Model: llama, Replayable: true, PromptBytes: 80_000}}}
+		s.Begin(epoch)
+		if got := word(s.Try(epoch, admit.QueueState{}), s); got != c.want || len(s.Compared()) != c.times {
+			t.Errorf("%s: got %s with the times %+v, want %s with %d", name, got, s.Compared(), c.want, c.times)
+		}
+	}
+}
+
 func TestOnlyANewRequestJoinsAShorterQueue(t *testing.T) {
 	for name, c := range map[string]struct {
 		line admit.QueueState
