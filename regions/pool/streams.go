@@ -200,7 +200,7 @@ func (b *backend) streamLoad(now time.Time) capacity.Load {
 func (b *backend) streamLoadOf(now time.Time, counts func(*Lease) bool) capacity.Load {
 	m := b.model
 	running := b.requests.inFlight + b.peers.inFlight(now) - len(b.streams.starting)
-	load := capacity.Load{Running: running, Served: b.requests.served, Service: m.latency.serviceTime()}
+	load := capacity.Load{Running: running, Generating: b.streams.producing, Served: b.requests.served, Service: m.latency.serviceTime()}
 	stalled := 0
 	for _, l := range b.streams.starting {
 		// Engines start requests in order, so one that a later request has overtaken is not queued.

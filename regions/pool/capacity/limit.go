@@ -89,8 +89,9 @@ type Load struct {
 	// Stalled means that requests are waiting for longer than the prompts ahead of them explain, so the
 	// pod is out of slots or memory.
 	Stalled bool
-	// Served counts the requests that the pod has completed.
-	Served uint64
+	// Generating counts the running requests that are known to have had a token, and Served those that the pod has completed.
+	Generating int
+	Served     uint64
 	// Service is the mean time that a request holds a slot, or 0 if unknown.
 	Service time.Duration
 	// Plateau is the latest [Limit.Plateau] of any pod of the model, or 0.
@@ -105,9 +106,9 @@ type Load struct {
 // A queue alone does not show how many sequences fit, because the requests may only be waiting for
 // the prefill of earlier prompts. The queue sets a lasting limit only if the pod has stalled (see
 // Load.Stalled), or if the running count is unchanged and at least l.peak. A count below minBatch
-// may be unchanged only because the pod reads one long prompt, so a request must also have ended
-// meanwhile, unless a pod has stopped at that count before. The limit then rises gradually, and is
-// dropped if the pod goes on to run more.
+// may be unchanged only because the pod reads one long prompt, so it counts only if all those requests
+// generate, one has ended meanwhile, or a pod has stopped at that count before. The limit then rises
+// gradually, and is dropped if the pod goes on to run more.
 //
 // A pod that queues at its peak, and at exactly the count where a pod of the model has stopped before,
 // has reached its engine's maximum batch size. That setting does not depend on the workload, so the
@@ -127,8 +128,9 @@ func (l Limit) Queue(load Load, now time.Time) Limit {
 	}
 	atPeak := waiting > 0 && running >= l.peak
 	l.plateau = 0
-	mayBeReading := running < minBatch && running != load.Plateau && load.Served == l.served
-	if atPeak && l.waited && running == l.running && !mayBeReading {
+	mayBeReading := load.Generating < running && load.Served == l.served
+	isCredible := running >= minBatch || running == load.Plateau || !mayBeReading
+	if atPeak && l.waited && running == l.running && running > 0 && isCredible {
 		l.plateau = l.blocked
 	}
 	switch since := now.Sub(l.adjusted); {
