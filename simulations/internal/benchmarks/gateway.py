@@ -15,16 +15,17 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
+from benchmarks import counts
 from benchmarks.arguments import positive
 from benchmarks.intervals import LEGEND, paired
-from benchmarks.proxies import PROXIES, Layout, Proxy, deployed_proxies, start_rhumb, wait_for_port
+from benchmarks.proxies import PROXIES, Layout, Proxy, deployed_proxies, wait_for_port
 from benchmarks.shapes import Shape, deployed_shapes, plain_shapes
-from harness.fleet import GRPC_PORT, HTTP_PORT, OPENAI_PORT, POD_PORT, ROOT, Failure, Fleet, open_fleet
+from harness.fleet import ADMIN_PORT, GRPC_PORT, HTTP_PORT, OPENAI_PORT, POD_PORT, ROOT, Failure, Fleet, http_url, open_fleet
 from harness.launch import make_certificate, program
 
 REFERENCE = "nginx"
 MEMORY = "Peak memory"
-PREVIOUS = "rhumb-previous"
+PREVIOUS = "-previous"  # ends the name of a build of Rhumb that is the one of --previous
 
 
 @dataclass(frozen=True)
@@ -37,95 +38,145 @@ class Comparison:
     deployed: bool = False
 
 
-def send(fleet: Fleet, url: str, shape: Shape, requests: int, *flags: str) -> None:
+@dataclass(frozen=True)
+class Target:
+    """A running proxy, or a pod."""
+
+    fleet: Fleet
+    origin: str  # its URL without the port
+    proxy: Proxy
+    key: str
+    pid: int = 0
+    admin: str | None = None  # the URL of Rhumb's admin API
+    port: int = HTTP_PORT
+
+    def takes(self, shape: Shape) -> bool:
+        # A proxy that is far slower than the others cannot keep up with the tokens.
+        return not self.proxy.chat_only or (shape.path.startswith("/v1/") and not (self.proxy.slowness > 1 and shape.tokens))
+
+
+def send(to: Target, shape: Shape, requests: int, *flags: str) -> None:
     """Sends requests with h2load, and fails unless every one gets a whole response."""
-    (fleet.folder / "request").write_bytes(shape.body)
+    folder, url = to.fleet.folder, f"{to.origin}:{to.proxy.grpc_port if shape.grpc else to.port}{shape.path}"
+    (folder / "request").write_bytes(shape.body)
     protocol = ["-H", "content-type: application/json"]
     if shape.grpc:
         protocol = ["-H", "content-type: application/grpc", "-H", "te: trailers"]
     if not shape.http2_streams:
         protocol.append("--h1")
-    command = [program("h2load"), *protocol, "-H", f"authorization: Bearer {fleet.key}", "-d", "request", *flags]
+    command = [program("h2load"), *protocol, "-H", f"authorization: Bearer {to.key}", "-d", "request", *flags]
     output = subprocess.run(
-        [*command, "-n", str(requests), url + shape.path], cwd=fleet.folder, capture_output=True, text=True, check=False
+        [*command, "-n", str(requests), url], cwd=folder, capture_output=True, text=True, check=False
     ).stdout
     received = re.search(r"\((\d+)\) data", output)
     if f" {requests} 2xx" not in output or not received or int(received[1]) < requests * shape.least_bytes:
-        raise Failure(f"not every request to {url}{shape.path} got a whole response:\n{output[-700:]}")
+        raise Failure(f"not every request to {url} got a whole response:\n{output[-700:]}")
     if shape.http2_streams and "Application protocol: h2" not in output:
         raise Failure(f"{url} did not use HTTP/2:\n{output[:700]}")
 
 
-def cpu_micros(fleet: Fleet, pid: int, url: str, shape: Shape) -> float:
-    """Returns the process's CPU time per request, or per token of a stream."""
-    clock = ~pid << 3 | 2  # Linux's clock for the CPU time of a process
+def send_load(to: Target, shape: Shape) -> int:
+    """Sends a shape's load once, and returns the number of requests, or of tokens if those are measured."""
     flags = ["-c", str(shape.connections), "-m", str(max(1, shape.http2_streams))]
     if shape.connection_rate:
         flags += ["--rate", str(shape.connection_rate), "--rate-period", "100ms"]
+    requests = max(shape.connections, shape.requests // to.proxy.slowness)
+    send(to, shape, requests, *flags)
+    return requests * max(1, shape.tokens)
+
+
+def cpu_micros(to: Target, shape: Shape) -> float:
+    """Returns the process's CPU time per request, or per token of a stream."""
+    clock = ~to.pid << 3 | 2  # Linux's clock for the CPU time of a process
     before = time.clock_gettime(clock)
-    send(fleet, url, shape, shape.requests, *flags)
-    return (time.clock_gettime(clock) - before) * 1e6 / shape.requests / max(1, shape.tokens)
+    units = send_load(to, shape)
+    return (time.clock_gettime(clock) - before) * 1e6 / units
 
 
-def latencies(fleet: Fleet, url: str, shape: Shape) -> list[int]:
+def latencies(to: Target, shape: Shape) -> list[int]:
     """Returns the microseconds that requests take when they are sent one at a time."""
-    log = fleet.folder / "latencies"
+    log = to.fleet.folder / "latencies"
     log.unlink(missing_ok=True)
-    send(fleet, url, shape, min(500, shape.requests), "--log-file", str(log))
+    send(to, shape, min(500, shape.requests) // to.proxy.slowness or 1, "--log-file", str(log))
     return [int(line.split()[2]) for line in log.read_text().splitlines()]
 
 
 class Results:
     def __init__(self) -> None:
-        # Both are indexed by proxy and shape. costs has one value per round.
+        # All are indexed by proxy and shape. costs has one value per round.
         self.costs: dict[tuple[str, str], list[float]] = defaultdict(list)
         self.latencies: dict[tuple[str, str], list[int]] = defaultdict(list)
+        self.counts: dict[tuple[str, str], dict[str, float]] = {}
 
 
-def measure(name: str, layout: Layout, comparison: Comparison, results: Results) -> None:
-    """Starts a proxy on a core of its own, sends it every shape and stops it."""
-    fleet, proxy, others = layout.fleet, comparison.proxies[name], set(layout.fleet.processes)
+def start(name: str, proxy: Proxy, layout: Layout) -> Target:
+    """Starts a proxy on the proxies' core."""
+    fleet, others = layout.fleet, set(layout.fleet.processes)
     own_cores = os.sched_getaffinity(0)
     os.sched_setaffinity(0, {PROXY_CORE})
     proxy.start(layout)
     os.sched_setaffinity(0, own_cores)
     (process,) = fleet.processes.keys() - others
-    pid = fleet.processes[process].pid
-    time.sleep(1)  # lets the proxy finish starting
-    for label, shape in comparison.shapes.items():
-        if proxy.chat_only and not shape.path.startswith("/v1/"):
-            continue
-        url = f"{'https' if layout.tls else 'http'}://{layout.host}:{proxy.grpc_port if shape.grpc else HTTP_PORT}"
-        results.costs[name, label].append(cpu_micros(fleet, pid, url, shape))
+    admin = http_url(layout.host, ADMIN_PORT) if name.startswith("rhumb") else None
+    origin = f"{'https' if layout.tls else 'http'}://{layout.host}"
+    return Target(fleet, origin, proxy, fleet.key, fleet.processes[process].pid, admin)
+
+
+def measure(targets: dict[str, Target], label: str, shape: Shape, results: Results) -> None:
+    """Adds one round of a shape. The proxies take short turns, so that a slow spell of the machine meets them all."""
+    names = [name for name, target in targets.items() if target.takes(shape)]
+    turns = defaultdict(list)
+    if shape.turns > 1:
+        for name in names:
+            send_load(targets[name], shape)  # opens connections to the pods, and grows the heap
+    for turn in range(shape.turns):
+        for name in reversed(names) if turn % 2 else names:
+            turns[name].append(cpu_micros(targets[name], shape))
+    for name in names:
+        results.costs[name, label].append(statistics.fmean(turns[name]))
         if shape.timed:
-            results.latencies[name, label] += latencies(fleet, url, shape)
-    peak_kb = Path(f"/proc/{pid}/status").read_text().partition("VmHWM:")[2].split()[0]
-    results.costs[name, MEMORY].append(int(peak_kb) / 1024)
-    fleet.check_running()
-    fleet.kill(process)
+            results.latencies[name, label] += latencies(targets[name], shape)
 
 
-def run(layout: Layout, comparison: Comparison, rounds: int) -> Results:
-    results, names = Results(), list(comparison.proxies)
+def count(to: Target, shape: Shape) -> dict[str, float]:
+    with counts.counting(to.pid, to.admin) as totals:
+        units = send_load(to, shape)
+    return {name: total / units for name, total in totals.items()}
+
+
+def run(layout: Layout, comparison: Comparison, rounds: int, with_counts: bool) -> Results:
+    results, names, fleet = Results(), list(comparison.proxies), layout.fleet
+    pod = Target(fleet, f"http://{layout.pods[0]}", replace(PROXIES[REFERENCE], grpc_port=GRPC_PORT), "", port=POD_PORT)
     for number in range(rounds):
         print(f"{comparison.title}: round {number + 1} of {rounds}", file=sys.stderr)
-        first = number % len(names)
-        for name in names[first:] + names[:first]:
-            measure(name, layout, comparison, results)
+        first, others = number % len(names), set(fleet.processes)
+        targets = {
+            name: start(name, comparison.proxies[name], replace(layout, name=name, host=fleet.host(1, 1 + names.index(name))))
+            for name in names[first:] + names[:first]
+        }
+        time.sleep(1)  # lets the proxies finish starting
         for label, shape in comparison.shapes.items():
+            measure(targets, label, shape, results)
             if shape.timed:
-                url = f"http://{layout.pods[0]}:{GRPC_PORT if shape.grpc else POD_PORT}"
-                results.latencies["direct", label] += latencies(layout.fleet, url, shape)
+                results.latencies["direct", label] += latencies(pod, shape)
+        for name, target in targets.items():
+            peak_kb = Path(f"/proc/{target.pid}/status").read_text().partition("VmHWM:")[2].split()[0]
+            results.costs[name, MEMORY].append(int(peak_kb) / 1024)
+            for label, shape in comparison.shapes.items():
+                if with_counts and number == rounds - 1 and target.takes(shape):
+                    results.counts[name, label] = count(target, shape)
+        fleet.check_running()
+        fleet.kill(*fleet.processes.keys() - others)
     return results
 
 
-def cost_cell(results: Results, name: str, label: str) -> str:
-    """Formats a median, and the ratio to the reference in the same rounds."""
-    own, reference = results.costs[name, label], results.costs[REFERENCE, label]
+def cost_cell(results: Results, name: str, label: str, other: str = REFERENCE) -> str:
+    """Formats a median, and the ratio to another proxy in the same rounds."""
+    own, reference = results.costs[name, label], results.costs[other, label]
     if not own:
         return "–"
     cell = f"{statistics.median(own):.{0 if min(own) >= 30 else 1}f}"
-    if name == REFERENCE or not reference:
+    if name == other or not reference:
         return cell
     return f"{cell}: {paired(zip(own, reference, strict=True))}"
 
@@ -141,12 +192,27 @@ def print_table(header: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
     print("", *(f"| {' | '.join(row)} |" for row in (header, ["---"] * len(header), *rows)), "", sep="\n")
 
 
+def rival_pairs(names: Sequence[str]) -> list[tuple[str, str]]:
+    """Pairs each current build of Rhumb with its previous one, and the one with all features with the LLM routers."""
+    routers = [name for name, proxy in PROXIES.items() if proxy.chat_only]
+    pairs = [(name, name + PREVIOUS) for name in names] + [("rhumb-all-features", name) for name in routers]
+    return [pair for pair in pairs if set(pair) <= set(names)]
+
+
 def report(results: Results, comparison: Comparison) -> None:
     names, shapes = comparison.proxies, comparison.shapes
     print(f"{comparison.title}.")
     print(f"Median CPU µs per token or request, and MiB. After the colon is the ratio to {REFERENCE}. {LEGEND}")
     labels = [*shapes, MEMORY]
     print_table(["Proxy", *labels], [[name, *(cost_cell(results, name, label) for label in labels)] for name in names])
+    if pairs := rival_pairs(list(names)):
+        print("Rhumb's ratio to its previous build and to other LLM routers:")
+        rows = [[name, other, *(cost_cell(results, name, label, other).partition(": ")[2] or "–" for label in labels)] for name, other in pairs]
+        print_table(["Proxy", "Ratio to", *labels], rows)
+    if results.counts:
+        print("Counts per token or request, from one load:")
+        rows = [[*key, *(f"{own[name]:.2f}" if name in own else "–" for name in counts.NAMES)] for key, own in results.counts.items()]
+        print_table(["Proxy", "Shape", *counts.NAMES], rows)
     if labels := [label for label, shape in shapes.items() if shape.timed]:
         print("Added latency in µs at p50 / p99, with one request at a time:")
         rows = [[name, *(latency_cell(results, name, label) for label in labels)] for name in names]
@@ -171,11 +237,12 @@ def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.ArgumentDefaultsHelpFormatter)
     add, shapes = parser.add_argument, [*plain_shapes(1, 1, 2), *deployed_shapes()]
     add("--rhumb", type=Path, default=ROOT / "bin/rhumb", help="the binary to run")
-    add("--previous", type=Path, help=f"another binary, which is measured under the name {PREVIOUS}")
+    add("--previous", type=Path, help=f"another binary, which is measured under names that end in {PREVIOUS}")
     add("--pod", type=Path, default=ROOT / "bin/instantpod", help="the binary of the mock pods")
     add("--proxies", nargs="+", choices=PROXIES, default=list(PROXIES), help="proxies to compare")
     add("--shapes", nargs="+", choices=shapes, default=shapes, help="kinds of request to send")
     add("--rounds", type=positive, default=5, help="runs per proxy")
+    add("--counts", action="store_true", help="also count instructions, system calls and allocations; needs perf")
     add("--pods", type=positive, default=2, help="mock pods")
     add = parser.add_argument_group(
         "forwarding only", f"These options apply to {', '.join(plain_shapes(1, 1, 2))}."
@@ -192,13 +259,13 @@ def parse_options() -> argparse.Namespace:
 
 def select(options: argparse.Namespace) -> list[Comparison]:
     """Returns the comparisons for which the options name both a proxy and a shape."""
-    names = [*options.proxies, PREVIOUS]
-    binaries = {"rhumb": options.rhumb} | ({PREVIOUS: options.previous} if options.previous else {})
+    names = [name + suffix for name in options.proxies for suffix in ("", PREVIOUS)]
+    binaries = {"rhumb": options.rhumb}
     plain = {name: proxy for name, proxy in PROXIES.items() if not (options.tls and proxy.chat_only)}
     if options.previous:
-        plain[PREVIOUS] = replace(
-            PROXIES["rhumb"], start=partial(start_rhumb, False, binary=options.previous.resolve())
-        )
+        binaries["rhumb" + PREVIOUS] = options.previous
+        for name in ("rhumb", "rhumb-all-features"):
+            plain[name + PREVIOUS] = replace(plain[name], start=partial(plain[name].start, binary=options.previous.resolve()))
     selected = []
     for whole in (
         Comparison("Forwarding only", plain, plain_shapes(options.streams, options.token_rate, options.prompt_kb)),
@@ -227,7 +294,7 @@ def main() -> None:
         layout = prepare(fleet, options)
         for comparison in comparisons:
             own_layout = replace(layout, tls=True, deployed=True) if comparison.deployed else layout
-            report(run(own_layout, comparison, options.rounds), comparison)
+            report(run(own_layout, comparison, options.rounds, options.counts), comparison)
 
 
 if __name__ == "__main__":

@@ -1,5 +1,6 @@
 """Starts the proxies that the gateway benchmark compares, each in front of the same mock pods."""
 
+import json
 import shutil
 import socket
 import time
@@ -10,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.fleet import GRPC_PORT, HTTP_PORT, OPENAI_PORT, POD_PORT, STARTUP_SECONDS, TOOLS, Failure, Fleet, http_url
-from harness.launch import KEYS, METRICS_PORT, TLS, NginxConfig, Region, Serve, launch, program
+from harness.launch import KEYS, TLS, CacheAwareRouter, NginxConfig, Region, Serve, launch, program
 
 MODEL = "llama"
 # NGINX needs a separate port for HTTP/2 without TLS.
@@ -106,6 +107,7 @@ class Layout:
     pods: list[str]
     tls: bool
     deployed: bool = False
+    name: str = "nginx"  # of the proxy's process and files
 
 
 def wait_for_port(fleet: Fleet, host: str, port: int) -> None:
@@ -130,7 +132,7 @@ def nginx_config(layout: Layout, processes: str = NginxConfig.main) -> NginxConf
         http="".join(f"server {pod}:{POD_PORT} max_fails=0; " for pod in layout.pods),
         grpc="".join(f"server {pod}:{GRPC_PORT} max_fails=0; " for pod in layout.pods),
     )
-    return NginxConfig("nginx", http, f"{processes} {NGINX_LOG}", f"{NGINX_EVENTS} multi_accept on;")
+    return NginxConfig(layout.name, http, f"{processes} {NGINX_LOG}", f"{NGINX_EVENTS} multi_accept on;")
 
 
 def start_nginx(layout: Layout) -> None:
@@ -141,7 +143,7 @@ def start_nginx(layout: Layout) -> None:
 def start_deployed_nginx(layout: Layout) -> None:
     pods = "".join(f"server {pod}:{POD_PORT} max_fails=0; " for pod in layout.pods)
     http = DEPLOYED_NGINX_CONFIG.format(host=layout.host, port=HTTP_PORT, pods=pods, certificate=NGINX_TLS)
-    launch(layout.fleet, NginxConfig("nginx", http, f"{NginxConfig.main} {NGINX_LOG}", NGINX_EVENTS))
+    launch(layout.fleet, NginxConfig(layout.name, http, f"{NginxConfig.main} {NGINX_LOG}", NGINX_EVENTS))
     wait_for_port(layout.fleet, layout.host, HTTP_PORT)
 
 
@@ -177,24 +179,28 @@ def start_haproxy(mode: str, layout: Layout) -> None:
         http="".join(f"  server {pod} {pod}:{POD_PORT}\n" for pod in layout.pods),
         grpc="".join(f"  server {pod} {pod}:{GRPC_PORT} {h2}\n" for pod in layout.pods),
     )
-    (layout.fleet.folder / "haproxy.cfg").write_text(config)
-    layout.fleet.start("haproxy", program("haproxy"), "-db", "-f", "haproxy.cfg")
+    (layout.fleet.folder / f"{layout.name}.cfg").write_text(config)
+    layout.fleet.start(layout.name, program("haproxy"), "-db", "-f", f"{layout.name}.cfg")
     wait_for_port(layout.fleet, layout.host, H2_PORT)
 
 
-def start_sglang_router(layout: Layout) -> None:
+def start_router(package: str, layout: Layout) -> None:
+    """Starts SMG or vllm-router with its default policy, which routes by prefix, as Rhumb does."""
+    backends = [http_url(pod, OPENAI_PORT) for pod in layout.pods]
+    launch(layout.fleet, CacheAwareRouter(layout.name, layout.host, backends, package))
+
+
+def start_litellm(layout: Layout) -> None:
+    backends = ({"api_base": http_url(pod, OPENAI_PORT) + "/v1", "api_key": "none"} for pod in layout.pods)
+    models = [{"model_name": MODEL, "litellm_params": {"model": f"openai/{MODEL}", **backend}} for backend in backends]
+    (layout.fleet.folder / "litellm.yaml").write_text(json.dumps({"model_list": models}))
     layout.fleet.start(
-        "sglang-router",
-        *(TOOLS / "routers/bin/python", "-I", "-m", "sglang_router.launch_router"),
-        *("--host", layout.host, "--port", str(HTTP_PORT), "--log-level", "error"),
-        *("--prometheus-host", layout.host, "--prometheus-port", str(METRICS_PORT)),
-        # Round-robin is its cheapest policy.
-        *("--policy", "round_robin", "--worker-urls", *(http_url(pod, OPENAI_PORT) for pod in layout.pods)),
+        layout.name,
+        *("env", "LITELLM_LOCAL_MODEL_COST_MAP=True", "LITELLM_LOCAL_ANTHROPIC_BETA_HEADERS=True"),
+        *(TOOLS / "litellm/bin/litellm", "--config", "litellm.yaml", "--telemetry", "False"),
+        *("--host", layout.host, "--port", str(HTTP_PORT)),
     )
-    layout.fleet.wait_for(
-        http_url(layout.host) + "/workers",
-        lambda page: sum(worker["is_healthy"] for worker in page["workers"]) == len(layout.pods),
-    )
+    wait_for_port(layout.fleet, layout.host, HTTP_PORT)
 
 
 def start_rhumb(features: bool, layout: Layout, binary: Path | None = None) -> None:
@@ -210,13 +216,14 @@ def start_rhumb(features: bool, layout: Layout, binary: Path | None = None) -> N
     if layout.tls:
         settings["tls"] = TLS
     if features:
-        settings["usage"] = {"file": "usage.jsonl"}
+        settings["usage"] = {"file": f"{layout.name}.jsonl"}
         settings["auth"] = KEYS | {"keys_file": "limited.yaml"}
     else:
         settings["auth"] = {"mode": "none"}
         settings["usage"] = {"file": "off"}
     level = "info" if features else "warn"
-    launch(layout.fleet, Region("bench", [layout.host], pods, settings=settings, log_level=level, binary=binary))
+    region = Region(layout.name, [layout.host], pods, settings=settings, log_level=level, binary=binary)
+    launch(layout.fleet, region)
 
 
 def start_rhumb_serve(binary: Path, layout: Layout) -> None:
@@ -227,7 +234,7 @@ def start_rhumb_serve(binary: Path, layout: Layout) -> None:
         "models": [{"name": MODEL, "slots": MAX_CONNECTIONS}],
         "limits": {"connections_per_client": MAX_CONNECTIONS},
     }
-    gateway = Serve("rhumb", layout.host, backends, settings=settings, binary=binary.resolve())
+    gateway = Serve(layout.name, layout.host, backends, settings=settings, binary=binary.resolve())
     shutil.rmtree(gateway.home(fleet), ignore_errors=True)
     fleet.key = gateway.run(fleet, "keys", "create", "bench")
     launch(fleet, gateway)
@@ -239,6 +246,7 @@ class Proxy:
     grpc_port: int = H2_PORT
     # A proxy that serves only OpenAI's API is measured only on chats, and without TLS.
     chat_only: bool = False
+    slowness: int = 1  # divides the number of requests that it gets
 
 
 PROXIES = {
@@ -247,7 +255,9 @@ PROXIES = {
     "rhumb-all-features": Proxy(partial(start_rhumb, True), grpc_port=HTTP_PORT),
     "haproxy": Proxy(partial(start_haproxy, "http")),
     "caddy": Proxy(start_caddy, grpc_port=HTTP_PORT),
-    "sglang-router": Proxy(start_sglang_router, chat_only=True),
+    "smg": Proxy(partial(start_router, "smg"), chat_only=True),
+    "vllm-router": Proxy(partial(start_router, "vllm_router"), chat_only=True),
+    "litellm": Proxy(start_litellm, chat_only=True, slowness=25),
     "tcp-relay": Proxy(partial(start_haproxy, "tcp")),
 }
 

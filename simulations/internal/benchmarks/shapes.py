@@ -8,6 +8,8 @@ from dataclasses import dataclass
 from benchmarks.proxies import MODEL
 
 CHAT = "/v1/chat/completions"
+MODEL_INFER = "/inference.GRPCInferenceService/ModelInfer"
+TURNS = 4  # of a shape that takes a fraction of a second
 TOKENS = 100  # in a stream that is measured per token
 SHORT_REPLY = 20  # tokens in a stream that is measured per request
 EVENT_BYTES = 70  # less than any event has
@@ -26,6 +28,7 @@ class Shape:
     http2_streams: int = 0  # per connection; 0 selects HTTP/1.1
     connection_rate: int = 0  # new connections in a tenth of a second; 0 opens all at once
     timed: bool = False  # its latency is measured too
+    turns: int = 1  # how often each proxy gets these requests in a round
 
     @property
     def grpc(self) -> bool:
@@ -69,9 +72,9 @@ def plain_shapes(streams: int, token_rate: int, prompt_kb: int) -> dict[str, Sha
     return {
         "triton-token": token_shape(f"{triton}/generate_stream", encode(generate), streams),
         "chat-token": token_shape(CHAT, encode(hello), streams),
-        "chat": Shape(CHAT, encode(history), 32, max(32, 4000 * 64 // prompt_kb), timed=True),
-        "infer": Shape(f"{triton}/infer", encode(infer), 64, 20_000, timed=True),
-        "grpc-infer": Shape("/inference.GRPCInferenceService/ModelInfer", call, 8, 10_000, http2_streams=8, timed=True),
+        "chat": Shape(CHAT, encode(history), 32, max(32, 1600 * 64 // prompt_kb), timed=True, turns=TURNS),
+        "infer": Shape(f"{triton}/infer", encode(infer), 64, 6400, timed=True, turns=TURNS),
+        "grpc-infer": Shape(MODEL_INFER, call, 8, 3200, http2_streams=8, timed=True, turns=TURNS),
     }
 
 
