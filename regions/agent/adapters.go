@@ -13,7 +13,7 @@ import (
 )
 
 // Forward implements gateway.Forwarder.
-func (p *forwarder) Forward(w http.ResponseWriter, r *http.Request, req core.Query) {
+func (p *forwarder) Forward(w http.ResponseWriter, r *http.Request, req *core.Query) {
 	if adapter, ok := p.agent.catalog.Load().Adapters[req.Model]; ok {
 		req.Adapter, req.Model, req.Pods = req.Model, adapter.Base, adapter.Pods
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // ringWith returns a ring in which each key has the token that tokenOf returns.
-func ringWith(t *testing.T, keys ...keyring.Key) *keyring.Ring {
+func ringWith(t testing.TB, keys ...keyring.Key) *keyring.Ring {
 	t.Helper()
 	pepper := make([]byte, keyring.HashSize)
 	for i := range keys {

@@ -298,7 +298,7 @@ func TestFloodAtOneAgentLeavesAPlaceForAnother(t *testing.T) {
 	ask := func(s *site, key string) {
 		r := httptest.NewRequestWithContext(ctx, http.MethodPost, "/v2/models/llama/generate", strings.NewReader(`{"text_input":"a"}`))
 		clients.Go(func() {
-			s.proxy.Forward(httptest.NewRecorder(), r, core.Query{Request: core.Request{Model: "llama", Key: key}})
+			s.proxy.Forward(httptest.NewRecorder(), r, &core.Query{Request: core.Request{Model: "llama", Key: key}})
 		})
 	}
 	for range 2 * m.count * m.slots {

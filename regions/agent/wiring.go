@@ -314,7 +314,7 @@ func (a *Agent) handleLoadReport(pod core.PodID, model core.ModelName, report st
 }
 
 // engine returns the name of the server on a pod's OpenAI port, or "".
-func (a *Agent) engine(pod core.PodID) string { return a.inventory.Server(pod).Engine.Name }
+func (a *Agent) engine(pod core.PodID) string { return a.inventory.EngineName(pod) }
 
 // scrapePause leaves quiet seconds to an engine that needs them, even if two agents scrape it. It would
 // otherwise keep generating for clients that have left.

@@ -174,7 +174,7 @@ func (g *Gateway) poll(inbound *requestState, id string) *polled {
 		return p
 	}
 	r.RequestURI = path
-	g.forwarder.Forward(p, r, core.Query{Request: core.Request{
+	g.forwarder.Forward(p, r, &core.Query{Request: core.Request{
 		Model: inbound.route.model, Client: inbound.client, URI: path, Frontend: core.OpenAI, NoSlot: true,
 		State: core.State{Kind: core.StateResponse, ID: id}, Key: keyLabel(inbound.key), AllowedRegions: inbound.key.Bound(),
 		Residency: g.spillResidency(inbound),

@@ -63,7 +63,7 @@ var jobModels = names.Of("", listing.Model{Name: "tuned", Base: "llama"}, listin
 
 func (jobPods) Names() *names.Table { return jobModels }
 
-func (p jobPods) Forward(w http.ResponseWriter, r *http.Request, req core.Query) {
+func (p jobPods) Forward(w http.ResponseWriter, r *http.Request, req *core.Query) {
 	if q := meter.FromContext(r.Context()).Quota; q != nil && !p.queue.AwaitQuota(r.Context(), req.Request, q) {
 		reason, text, _ := q.Refuse()
 		w.Header().Set("Rhumb-Reason", reason)

@@ -52,8 +52,8 @@ const maxMoves = 4
 // forward passes a request to the Forwarder. If the model cannot take the request, it then passes the request on for
 // the target that its route has by then, or else for the route's fallback. Hosted providers come last.
 func (g *Gateway) forward(policy *accessPolicy, inbound *requestState, r *http.Request) {
-	var req core.Query
-	if it := g.plan(policy, inbound, r, &req); it != nil {
+	req := new(core.Query)
+	if it := g.plan(policy, inbound, r, req); it != nil {
 		it.run()
 		return
 	}
@@ -357,7 +357,7 @@ func (it *itinerary) forwardRewritten(w http.ResponseWriter, req core.Query, cop
 	}
 	copied()
 	req.Memory = original.Memory()
-	g.forwarder.Forward(it.policy.sealResponseIDs(w, inbound), r, req)
+	g.forwarder.Forward(it.policy.sealResponseIDs(w, inbound), r, &req)
 }
 
 // addsModel reports whether the pod must be told a model that the body's "model" does not name. It might otherwise use

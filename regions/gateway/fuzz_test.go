@@ -82,7 +82,7 @@ type bodyConsumer struct {
 	paths []string // with method; under mu
 }
 
-func (e *bodyConsumer) Forward(w http.ResponseWriter, r *http.Request, _ core.Query) {
+func (e *bodyConsumer) Forward(w http.ResponseWriter, r *http.Request, _ *core.Query) {
 	e.mu.Lock()
 	e.paths = append(e.paths, r.Method+" "+r.URL.Path)
 	e.mu.Unlock()

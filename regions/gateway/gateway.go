@@ -72,8 +72,8 @@ type Sender interface {
 	// Forward sends a request to a pod of req.Model and relays the response. It panics with
 	// [http.ErrAbortHandler] to abort the response. The path is already rewritten for the pod, and
 	// X-Forwarded-Proto and X-Forwarded-Host are present only if a trusted proxy set them.
-	// The gateway has received and decompressed the body, except that of a gRPC stream.
-	Forward(w http.ResponseWriter, r *http.Request, req core.Query)
+	// The gateway has received and decompressed the body, except that of a gRPC stream. Forward may change req.
+	Forward(w http.ResponseWriter, r *http.Request, req *core.Query)
 	// BodyLimits returns the limits under which the gateway receives that body.
 	BodyLimits() client.Limits
 }
@@ -82,7 +82,7 @@ type Sender interface {
 type Forwarder interface {
 	Sender
 	// Relay is like Forward for a request to a hosted provider.
-	Relay(w http.ResponseWriter, r *http.Request, req core.Query, fleet proxy.Fleet)
+	Relay(w http.ResponseWriter, r *http.Request, req *core.Query, fleet proxy.Fleet)
 	// Names returns the models of the whole fleet. It must be cheap, and return the same table until they change.
 	Names() *names.Table
 	// Loading reports whether a model that is unknown now may be that of a pod that is still starting.

@@ -38,7 +38,7 @@ type recordingForwarder struct {
 	heads []http.Header
 }
 
-func (n *recordingForwarder) Forward(w http.ResponseWriter, r *http.Request, req core.Query) {
+func (n *recordingForwarder) Forward(w http.ResponseWriter, r *http.Request, req *core.Query) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.paths = append(n.paths, r.Method+" "+r.URL.RequestURI())
@@ -355,7 +355,7 @@ rhumb_gateway_requests_total{code="404",key="",model="",route="none"} 1
 // abortingForwarder is a Forwarder that aborts mid-response.
 type abortingForwarder struct{ gatewaytest.NoPods }
 
-func (abortingForwarder) Forward(w http.ResponseWriter, _ *http.Request, _ core.Query) {
+func (abortingForwarder) Forward(w http.ResponseWriter, _ *http.Request, _ *core.Query) {
 	_, _ = io.WriteString(w, "half")
 	_ = http.NewResponseController(w).Flush()
 	panic(http.ErrAbortHandler)

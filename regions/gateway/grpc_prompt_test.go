@@ -91,8 +91,8 @@ func (*hashingGateway) BodyLimits() client.Limits {
 	return client.Limits{Size: l.Body, Buffer: l.Buffer, Stall: l.BodyStall}
 }
 
-func (h *hashingGateway) Forward(_ http.ResponseWriter, _ *http.Request, req core.Query) {
-	h.forwarded = req
+func (h *hashingGateway) Forward(_ http.ResponseWriter, _ *http.Request, req *core.Query) {
+	h.forwarded = *req
 }
 
 func (h *hashingGateway) hashesOf(tb testing.TB, method string, message []byte) []uint64 {

@@ -34,7 +34,7 @@ import (
 // grpcEchoer is a Forwarder that echoes the ID of each gRPC message.
 type grpcEchoer struct{ echo }
 
-func (s *grpcEchoer) Forward(w http.ResponseWriter, r *http.Request, req core.Query) {
+func (s *grpcEchoer) Forward(w http.ResponseWriter, r *http.Request, req *core.Query) {
 	s.mu.Lock()
 	s.reqs = append(s.reqs, req)
 	s.mu.Unlock()

@@ -37,7 +37,7 @@ func (NoFleet) AwaitQuota(context.Context, core.Request, core.Quota) bool { retu
 func (NoFleet) FreeLimit(_, _ string) {}
 
 // Relay implements [Forwarder].
-func (NoFleet) Relay(w http.ResponseWriter, _ *http.Request, _ core.Query, _ proxy.Fleet) {
+func (NoFleet) Relay(w http.ResponseWriter, _ *http.Request, _ *core.Query, _ proxy.Fleet) {
 	w.WriteHeader(http.StatusBadGateway)
 }
 

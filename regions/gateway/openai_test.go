@@ -29,7 +29,7 @@ type echo struct {
 	reqs []core.Query // under mu
 }
 
-func (e *echo) Forward(w http.ResponseWriter, r *http.Request, req core.Query) {
+func (e *echo) Forward(w http.ResponseWriter, r *http.Request, req *core.Query) {
 	e.mu.Lock()
 	e.reqs = append(e.reqs, req)
 	e.mu.Unlock()
@@ -293,7 +293,7 @@ func TestAffinity(t *testing.T) {
 // slowForwarder is a forwarder that waits for a minute before it wants the body.
 type slowForwarder struct{ echo }
 
-func (p *slowForwarder) Forward(w http.ResponseWriter, r *http.Request, req core.Query) {
+func (p *slowForwarder) Forward(w http.ResponseWriter, r *http.Request, req *core.Query) {
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Time{})
 	wait(time.Minute)
 	p.echo.Forward(w, r, req)

@@ -92,7 +92,7 @@ func TestBlackHoledRegionEndsStream(t *testing.T) {
 		front, client := listenInMemory(), &http.Transport{}
 		client.DialContext = front.dial
 		here := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			forward.Forward(w, r, core.Query{Request: core.Request{Model: "llama", Replayable: true, Streams: true}})
+			forward.Forward(w, r, &core.Query{Request: core.Request{Model: "llama", Replayable: true, Streams: true}})
 		})}
 		g.Go(func() { _ = here.Serve(front) })
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://here/v2/models/llama/generate_stream", strings.NewReader("{}"))

@@ -85,7 +85,7 @@ func (it *itinerary) sendToProvider(w *missFilter) {
 		}
 	}()
 	defer w.catchAbort()
-	g.forwarder.Relay(w, r, core.Query{Request: core.Request{
+	g.forwarder.Relay(w, r, &core.Query{Request: core.Request{
 		Model: ours, Frontend: core.OpenAI, Streams: req.Streams, Replayable: true, PromptBytes: req.PromptBytes, Until: req.Until,
 		AllowedRegions: req.AllowedRegions, Residency: req.Residency, CacheSalt: req.CacheSalt, Blocks: req.Blocks,
 	}}, claim)

@@ -59,7 +59,7 @@ func (h relay) serve(w http.ResponseWriter, r *http.Request, whole *lanes.Stream
 		writeError(inbound, r, err)
 		return
 	}
-	h.gateway.forwarder.Forward(w, r, req)
+	h.gateway.forwarder.Forward(w, r, &req)
 }
 
 // describe receives the body of a known route, and returns what decides about retries.

@@ -97,14 +97,14 @@ func (r route) path() string {
 	if r.fixed != "" {
 		return r.fixed
 	}
-	p := "/v2/models/" + string(r.model)
+	var versions, slash, name string
 	if r.version != "" {
-		p += "/versions/" + r.version
+		versions = "/versions/"
 	}
 	if r.name != routeMetadata {
-		p += "/" + r.name
+		slash, name = "/", r.name
 	}
-	return p
+	return "/v2/models/" + string(r.model) + versions + r.version + slash + name
 }
 
 // replayable reports whether the request is stateless and so may be retried before its first

@@ -59,7 +59,7 @@ func (e *engines) setRoutes(routes ...names.Route) {
 	e.gateway.SetPolicy(e.policy)
 }
 
-func (e *engines) Forward(w http.ResponseWriter, r *http.Request, req core.Query) {
+func (e *engines) Forward(w http.ResponseWriter, r *http.Request, req *core.Query) {
 	body, _ := io.ReadAll(r.Body)
 	e.reqs, e.last = append(e.reqs, req), r.URL.Path+" "+string(body)
 	e.lastOrigin = r.Header.Get("Origin")
@@ -240,7 +240,7 @@ type failingEngines struct {
 func (e *failingEngines) IsDown(req core.Query) bool { return e.down[req.Model] }
 func (e *failingEngines) ShowDemand(core.Query)      {}
 
-func (e *failingEngines) Forward(w http.ResponseWriter, r *http.Request, req core.Query) {
+func (e *failingEngines) Forward(w http.ResponseWriter, r *http.Request, req *core.Query) {
 	if e.refuse[req.Model] == "" {
 		e.engines.Forward(w, r, req)
 		return

@@ -166,7 +166,7 @@ func (g *Gateway) findResponse(policy *accessPolicy, inbound *requestState, r *h
 		}
 		inbound.route.model = model
 		w := &missFilter{ResponseWriter: inbound, header: http.Header{}, judge: discardNotFound}
-		g.forwarder.Forward(policy.sealResponseIDs(w, inbound), r, g.request(inbound, r))
+		g.forwarder.Forward(policy.sealResponseIDs(w, inbound), r, new(g.request(inbound, r)))
 		if w.fate == deliver {
 			return nil
 		}

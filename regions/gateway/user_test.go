@@ -22,7 +22,7 @@ const userHeader = "X-OpenWebUI-User-Email"
 // userEcho is a Forwarder that responds with the request's user.
 type userEcho struct{ gatewaytest.NoPods }
 
-func (userEcho) Forward(w http.ResponseWriter, _ *http.Request, req core.Query) {
+func (userEcho) Forward(w http.ResponseWriter, _ *http.Request, req *core.Query) {
 	_, _ = w.Write([]byte(req.User))
 }
 

@@ -123,7 +123,7 @@ func (b *backend) mayShareStall(now time.Time) bool {
 
 func (b *backend) canary(now time.Time, forModel bool) Canary {
 	r := &b.requests
-	return Canary{Pod: *b.pod.spec, Model: b.model.name, backend: b, began: now, held: r.inFlight, ended: r.ended, forModel: forModel}
+	return Canary{Pod: b.pod.spec.Pod, Model: b.model.name, backend: b, began: now, held: r.inFlight, ended: r.ended, forModel: forModel}
 }
 
 // nextToCheck returns the pod that should get the model's next canary, or nil if none is due.

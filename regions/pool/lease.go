@@ -14,7 +14,7 @@ import (
 type Lease struct {
 	pool    *Pool
 	backend *backend
-	spec    *core.Pod
+	spec    *podSpec
 	by      sender.ID
 
 	state       leaseState
@@ -53,7 +53,10 @@ func (s *leaseSlots) countLow(by int) {
 }
 
 // Pod returns the pod's description as it was at claim time. The caller must not modify its Models.
-func (l *Lease) Pod() core.Pod { return *l.spec }
+func (l *Lease) Pod() core.Pod { return l.spec.Pod }
+
+// Address returns the IP address and port of one of the pod's frontends.
+func (l *Lease) Address(f core.Frontend) string { return l.spec.addresses[f] }
 
 // occupyLocked takes a slot of b for req and returns the lease. cached is the number of bytes of the prompt that b is
 // expected to have cached.

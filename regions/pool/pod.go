@@ -15,7 +15,7 @@ import (
 type pod struct {
 	id           core.PodID    // copy of spec.ID
 	holder       prefix.Holder // the hash of id, by which the prefix index and ledgers know the pod
-	spec         *core.Pod     // replaced, never modified
+	spec         *podSpec      // replaced, never modified
 	draw         uint32        // a random number that breaks ties between pods
 	lastClaim    uint64        // the value of Pool.claims when the pod last got a request that takes a slot
 	lastSlotless uint64        // the same, for requests that take no slot
@@ -93,6 +93,20 @@ type discovery struct {
 // isStaying reports whether discovery lists the backend, and does not say that its pod is terminating.
 func (d *discovery) isStaying() bool { return d.listed && !d.terminating }
 
+// podSpec is a pod's description, with what every request needs of it.
+type podSpec struct {
+	core.Pod
+	addresses [core.OpenAI + 1]string // by frontend
+}
+
+func newPodSpec(pod *core.Pod) *podSpec {
+	spec := &podSpec{Pod: *pod}
+	for f := range spec.addresses {
+		spec.addresses[f] = pod.At(core.Frontend(f)).String()
+	}
+	return spec
+}
+
 // mark records how discovery has marked the pod in spec.
 func (d *discovery) mark(spec *core.Pod) {
 	d.terminating, d.unready = spec.Terminating, spec.Unready
@@ -103,7 +117,7 @@ func (d *discovery) mark(spec *core.Pod) {
 func (p *pod) update(now time.Time, spec core.Pod, o *Options, find func(core.ModelName) *model) bool {
 	changed := p.spec != nil && (p.spec.Terminating != spec.Terminating || p.spec.Unready != spec.Unready)
 	spec.Models = slices.Clone(spec.Models)
-	p.spec = &spec
+	p.spec = newPodSpec(&spec)
 	p.id = spec.ID
 	p.holder = prefix.HolderOf(string(spec.ID))
 	kept := make(map[core.ModelName]bool, len(spec.Models))

@@ -33,8 +33,8 @@ type attempt struct {
 	begun    time.Time
 	ctx      context.Context //nolint:containedctx // an attempt is one request
 	stop     context.CancelCauseFunc
-	watchdog *watchdog.Watchdog // armed only while waiting for the destination
-	tokenDue time.Time          // deadline for the first token, by time.Now rather than Options.Now
+	watchdog watchdog.Watchdog // armed only while waiting for the destination
+	tokenDue time.Time         // deadline for the first token, by time.Now rather than Options.Now
 
 	// awake is held by the request's goroutine, except while that goroutine waits for the destination. Whoever else holds
 	// the lock may read all of the request's state, and start a copy.
@@ -95,7 +95,7 @@ func (a *attempt) init(to destination, kind retry.Kind, x *exchange, at place.Pl
 	a.streamed = x.req.Streams || x.stream != nil // until the response shows otherwise
 	a.terms = x.termsFor(body)
 	a.metering.tokens.Expect(x.account.Shape)
-	a.watchdog = a.newWatchdog()
+	a.watchdog.Attempt = a
 	x.series().inFlight.Inc()
 	a.awake.Lock()
 }

@@ -74,7 +74,7 @@ func (a *attempt) hasOverflowed(podErr *resume.PodError) bool {
 		return false
 	}
 	opts := &a.x.proxy.opts
-	message := engine.Named(opts.Engine(a.place.PodID())).Overflow
+	message := engine.Traits(opts.Engine(a.place.PodID())).Overflow
 	return message != "" && podErr.Text == message && a.place.Pod.RecordOverflow(opts.Now())
 }
 

@@ -116,7 +116,7 @@ func (g *silentRig) run(body string) (string, time.Duration, *meter.Account) {
 	if g.change != nil {
 		g.change(&req)
 	}
-	g.proxy.Forward(w, r.WithContext(meter.NewContext(r.Context(), account)), req)
+	g.proxy.Forward(w, r.WithContext(meter.NewContext(r.Context(), account)), &req)
 	return w.Body.String(), time.Since(began), account
 }
 

@@ -117,7 +117,7 @@ func (g *mortalRig) send(streams bool, fields ...string) (served, blamed bool) {
 		body = strings.Replace(body, `"stream":true`, `"stream":false`, 1)
 	}
 	req := core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: streams}}
-	g.proxy.Forward(w, newRequest(g.t, http.MethodPost, chatURL, strings.NewReader(body), fields...), req)
+	g.proxy.Forward(w, newRequest(g.t, http.MethodPost, chatURL, strings.NewReader(body), fields...), &req)
 	served = w.Code == http.StatusOK && (!streams || isWholeChat(w.Body.String()))
 	return served, w.Header().Get("X-Should-Retry") == "false" || strings.Contains(w.Body.String(), "do not send it again")
 }

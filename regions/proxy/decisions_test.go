@@ -243,9 +243,9 @@ func (c *trial) run(t *testing.T, kind string) string {
 	w, r := httptest.NewRecorder(), newRequest(t, http.MethodPost, chatURL, strings.NewReader(streamChat))
 	req := core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, Replayable: !c.unique, Streams: true}}
 	if kind == "region" {
-		g.proxy.Relay(w, r, req, c)
+		g.proxy.Relay(w, r, &req, c)
 	} else {
-		g.proxy.Forward(w, r, req)
+		g.proxy.Forward(w, r, &req)
 	}
 	result := fmt.Sprint(w.Code)
 	if isWholeChat(w.Body.String()) {

@@ -32,7 +32,7 @@ func TestEndMarkerIsSentWithTheLastChunk(t *testing.T) {
 			for range 10 { // on a starved machine, the limit on the wait can pass
 				w := &flushRecorder{ResponseRecorder: httptest.NewRecorder()}
 				r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, path, strings.NewReader(`{"stream":true}`))
-				g.proxy.Forward(w, r, core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, Streams: true}})
+				g.proxy.Forward(w, r, &core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, Streams: true}})
 				if unflushed = strings.TrimPrefix(w.Body.String(), w.flushed); unflushed == doneEvent {
 					return
 				}

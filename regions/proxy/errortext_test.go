@@ -55,7 +55,7 @@ func TestRecordHasTheStartOfTheEnginesError(t *testing.T) {
 			}
 			account := &meter.Account{Arrived: time.Now()}
 			r := httptest.NewRequestWithContext(meter.NewContext(t.Context(), account), http.MethodPost, path, strings.NewReader(body))
-			g.proxy.Forward(httptest.NewRecorder(), r, req)
+			g.proxy.Forward(httptest.NewRecorder(), r, &req)
 			if len(account.Attempts) == 0 || account.Attempts[0].Error != c.want {
 				t.Errorf("got %+v, want the error %q", account.Attempts, c.want)
 			}

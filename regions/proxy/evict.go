@@ -43,22 +43,16 @@ func (p *Proxy) MoveStalled() {
 	}
 }
 
-// newWatchdog returns the attempt's timer, which also has it reviewed each second while its pod is out of rotation.
-func (a *attempt) newWatchdog() *watchdog.Watchdog {
+// Review implements [watchdog.Attempt].
+func (a *attempt) Review() {
 	p := a.x.proxy
-	review := func() bool {
-		p.evicting.Lock()
-		defer p.evicting.Unlock()
-		a.review(p.opts.Now())
-		return false
-	}
-	watchdog := watchdog.New(review, a.timeOut)
-	watchdog.Paused = func() bool { return true } // only the timeouts and the review end an attempt
-	return watchdog
+	p.evicting.Lock()
+	defer p.evicting.Unlock()
+	a.review(p.opts.Now())
 }
 
-// timeOut ends an attempt that has reached a timeout. why is the request's error unless it can move.
-func (a *attempt) timeOut(why error) {
+// TimeOut ends an attempt that has reached a timeout. why is the request's error unless it can move.
+func (a *attempt) TimeOut(why error) {
 	p := a.x.proxy
 	p.evicting.Lock()
 	defer p.evicting.Unlock()
@@ -148,7 +142,7 @@ func (a *attempt) describe(now time.Time) evict.Request {
 		Stage:      a.stage(),
 		Mobility:   a.mobility(),
 		Silence:    a.watchdog.Silence(),
-		EveryToken: x.req.Frontend != core.OpenAI || engine.Named(name).SendsEveryToken,
+		EveryToken: x.req.Frontend != core.OpenAI || engine.Traits(name).SendsEveryToken,
 		Duplex:     x.duplex(),
 		SpilledIn:  x.isSpilledIn(),
 	}

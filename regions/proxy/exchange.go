@@ -12,6 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/formats/resumeoffer"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/transport/deadlines"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -79,8 +80,18 @@ type exchange struct {
 	failure   errorResponse // the error that the proxy sent instead of a response, if any
 }
 
-func newExchange(p *Proxy, limits Limits, w *client.Writer, in *http.Request, req core.Query) *exchange {
-	x := &exchange{proxy: p, limits: limits, in: in, ctx: in.Context(), path: in.URL.Path, w: w, req: req, route: p.RouteOf(req.Model), begun: p.opts.Now()}
+func newExchange(p *Proxy, w http.ResponseWriter, in *http.Request, req *core.Query, fleet Fleet) *exchange {
+	x := new(exchange) // a literal would be built on the stack, and then copied
+	x.proxy, x.limits, x.req, x.fleet = p, *p.limits.Load(), *req, fleet
+	x.in, x.ctx, x.path, x.begun = in, in.Context(), in.URL.Path, p.opts.Now()
+	x.w = client.NewWriter(w, x.limits.ClientStall)
+	// Clear the caller's deadlines, which are meant for short responses.
+	timer := deadlines.Of(w)
+	_ = timer.SetReadDeadline(time.Time{})
+	_ = timer.SetWriteDeadline(time.Time{})
+	if x.route = p.RouteOf(req.Model); fleet != nil {
+		x.route = fleet.Route()
+	}
 	x.beat.x = x
 	x.account = meter.FromContext(in.Context())
 	x.queuedBefore = x.account.Queue
@@ -88,7 +99,7 @@ func newExchange(p *Proxy, limits Limits, w *client.Writer, in *http.Request, re
 	if x.account.Received == 0 { // a request may be forwarded again for its fallback model
 		x.account.Received = x.begun.Sub(x.account.Arrived)
 	}
-	p.local.Prepare(&x.req, &x.search, &x.policy, limits.Placement())
+	p.local.Prepare(&x.req, &x.search, &x.policy, x.limits.Placement())
 	return x
 }
 

@@ -20,7 +20,7 @@ func (s *stream) follow() bool {
 	// bringing memory back into the CPU's cache.
 	events, _ := s.Answer.(*answer.Events)
 	beat := &s.x.beat
-	watchdog := body.a.watchdog
+	watchdog := &body.a.watchdog
 	limit := s.x.limits.Token
 	read := new(0)
 	a := body.a

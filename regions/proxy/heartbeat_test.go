@@ -73,7 +73,7 @@ func readAcrossSilence(t *testing.T, body io.Reader, last string, gate chan stru
 func (g *rig) openAs(t *testing.T, path string, req core.Query) io.Reader {
 	t.Helper()
 	req.Model, req.Streams = llama, true
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { g.proxy.Forward(w, r, req) }))
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { g.proxy.Forward(w, r, &req) }))
 	t.Cleanup(server.Close)
 	res, err := g.client.Do(newRequest(t, http.MethodPost, server.URL+path, strings.NewReader(`{"stream":true}`)))
 	if err != nil {

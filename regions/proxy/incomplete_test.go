@@ -38,7 +38,7 @@ func (g *rig) serveStreams() string {
 		if strings.HasPrefix(r.URL.Path, "/v2/") {
 			req.Frontend = core.HTTP
 		}
-		g.proxy.Forward(w, r, req)
+		g.proxy.Forward(w, r, &req)
 	})}
 	server.Protocols.SetHTTP1(true)
 	server.Protocols.SetUnencryptedHTTP2(true)

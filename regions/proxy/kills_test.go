@@ -23,7 +23,7 @@ const killsHeader = "Rhumb-Pods-Lost"
 func (g *virtualRig) postAs(req core.Query, body string, fields ...string) *httptest.ResponseRecorder {
 	w := httptest.NewRecorder()
 	req.Model, req.Frontend, req.Streams = llama, core.OpenAI, true
-	g.proxy.Forward(w, newRequest(g.t, http.MethodPost, chatURL, strings.NewReader(body), fields...), req)
+	g.proxy.Forward(w, newRequest(g.t, http.MethodPost, chatURL, strings.NewReader(body), fields...), &req)
 	return w
 }
 
@@ -113,12 +113,12 @@ func crashingRegions(t *testing.T, death http.HandlerFunc) (relay func() *httpte
 			http.Error(w, "only HTTP/1.1", http.StatusHTTPVersionNotSupported)
 			return
 		}
-		g.(*virtualRig).proxy.Forward(w, r, core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: true}})
+		g.(*virtualRig).proxy.Forward(w, r, &core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: true}})
 	})
 	relay = func() *httptest.ResponseRecorder {
 		w := httptest.NewRecorder()
 		req := core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: true}}
-		client.proxy.Relay(w, newRequest(t, http.MethodPost, chatURL, strings.NewReader(streamChat)), req, fleet)
+		client.proxy.Relay(w, newRequest(t, http.MethodPost, chatURL, strings.NewReader(streamChat)), &req, fleet)
 		return w
 	}
 	return relay, func() (sum int32) {

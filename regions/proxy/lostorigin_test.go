@@ -21,7 +21,7 @@ import (
 // occupy sends n jobs from a region or client over guarded connections, and returns how many were answered.
 func (g *jobRig) occupy(n int, from core.RegionID, takes time.Duration) int {
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		g.proxy.Forward(w, r, core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, From: from}})
+		g.proxy.Forward(w, r, &core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, From: from}})
 	})}
 	var network memnet.Network
 	listener := network.Listen()

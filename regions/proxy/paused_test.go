@@ -83,7 +83,7 @@ func (g *virtualRig) admit(pod core.PodID) {
 func (g *virtualRig) stream(body string, fields ...string) (*httptest.ResponseRecorder, time.Duration) {
 	w, began := httptest.NewRecorder(), time.Now()
 	req := core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: true}}
-	g.proxy.Forward(w, newRequest(g.t, http.MethodPost, chatURL, strings.NewReader(body), fields...), req)
+	g.proxy.Forward(w, newRequest(g.t, http.MethodPost, chatURL, strings.NewReader(body), fields...), &req)
 	return w, time.Since(began)
 }
 

@@ -21,7 +21,7 @@ func newOriginOf(t *testing.T, peer *silentRig, local *atomic.Int32) *silentRig 
 		case r.Method == "PRI":
 			http.Error(w, "only HTTP/1.1", http.StatusHTTPVersionNotSupported)
 		case r.Header.Get(proxy.SpillHeader) != "":
-			peer.proxy.Forward(w, r, core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: true, From: "here"}})
+			peer.proxy.Forward(w, r, &core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: true, From: "here"}})
 		default:
 			local.Add(1)
 			healthy(w, r)

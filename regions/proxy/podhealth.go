@@ -87,7 +87,7 @@ func (a *podAttempt) leftUnfinished() bool {
 	if !a.producing.Load() || !errors.Is(a.bodyErr, resume.ErrCut) {
 		return false
 	}
-	return engine.Named(a.x.proxy.opts.Engine(a.place.PodID())).LeavesUnfinished
+	return engine.Traits(a.x.proxy.opts.Engine(a.place.PodID())).LeavesUnfinished
 }
 
 // checkWait bounds how long a failed request waits for a health check of a nearby pod.

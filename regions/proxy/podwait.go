@@ -42,7 +42,7 @@ func (a *podAttempt) notePodWait(outcome *core.Outcome) {
 }
 
 func (a *podAttempt) podIsSerial() bool {
-	return engine.Named(a.x.proxy.opts.Engine(a.place.PodID())).Serial
+	return engine.Traits(a.x.proxy.opts.Engine(a.place.PodID())).Serial
 }
 
 // podWidth returns how many requests the pod runs at once while it holds r, or 0 if that is unknown.

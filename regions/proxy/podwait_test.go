@@ -114,7 +114,7 @@ func newForwardingRig(t *testing.T, peer *recordingRig) *recordingRig {
 			return
 		}
 		r.TLS = &tls.ConnectionState{PeerCertificates: []*x509.Certificate{{}}}
-		peer.proxy.Forward(w, r, core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, From: "here"}})
+		peer.proxy.Forward(w, r, &core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, From: "here"}})
 	})
 	to := queueingPeer{&fakeSpiller{urls: []string{"http://" + addr}}}
 	return newRecordingRig(t, engine.Generic, func(o *options) { o.Spill = to })

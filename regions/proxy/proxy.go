@@ -47,7 +47,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
-	"github.com/rhumb-lb/rhumb/internal/transport/deadlines"
 	"github.com/rhumb-lb/rhumb/regions/placement"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
@@ -162,55 +161,48 @@ func (p *Proxy) CloseIdleTo(pod core.Pod) {
 // A failure before the first response byte produces an error in the client's format. A later
 // one is reported in-band where the format allows. Except in a gRPC status, it then panics with [http.ErrAbortHandler],
 // so that a truncated response never looks complete. Enclosing handlers must propagate that panic.
-func (p *Proxy) Forward(w http.ResponseWriter, r *http.Request, req core.Query) {
+func (p *Proxy) Forward(w http.ResponseWriter, r *http.Request, req *core.Query) {
 	p.Relay(w, r, req, nil)
 }
 
 // Relay is like [Proxy.Forward], but acts as the client: it sends r to a region of fleet with the client's own
 // credential and headers, and retries and resumes it in other regions. It uses the proxy's pods and queue only if fleet is nil.
-func (p *Proxy) Relay(w http.ResponseWriter, r *http.Request, req core.Query, fleet Fleet) {
-	limits := *p.limits.Load()
-	cw := client.NewWriter(w, limits.ClientStall)
-	// Clear the caller's deadlines, which are meant for short responses.
-	timer := deadlines.Of(w)
-	_ = timer.SetReadDeadline(time.Time{})
-	_ = timer.SetWriteDeadline(time.Time{})
-	x := newExchange(p, limits, cw, r, req)
+func (p *Proxy) Relay(w http.ResponseWriter, r *http.Request, req *core.Query, fleet Fleet) {
+	x := newExchange(p, w, r, req, fleet)
 	defer x.finish()
-	x.fleet = fleet
-	if fleet != nil {
-		x.route = fleet.Route()
-	}
-	if err := checkHeaders(r.Header); err != nil {
-		x.fail(err)
-		return
-	}
 	var cancel context.CancelFunc
 	x.ctx, cancel = x.withDeadlines(x.ctx)
 	defer cancel()
-	var err error
-	if x.body, err = x.readBody(); err != nil {
-		x.fail(err)
-		return
-	}
-	x.sendReceipt()
-	x.begun = p.opts.Now()
-	if x.countLeg() || fleet != nil {
-		// Count the request in the model's retry budget now, since it may queue for a long time
-		// before it gets a pod.
-		x.markKnown()
-	}
-	if x.isSpilledIn() && r.Header.Get(queueingHeader) == unmetDemand {
-		p.CountUnmet(req.Model)
-		x.fail(refusedError(pool.NoPod, req.Model))
-		return
-	}
-	res, err := x.roundTripOrRecall()
+	res, err := x.obtainResponse()
 	if err != nil {
 		x.fail(err)
 		return
 	}
 	x.relay(res)
+}
+
+// obtainResponse receives the request, and sends it until a response begins. It is apart from Relay, whose frame every open
+// stream holds.
+func (x *exchange) obtainResponse() (res *http.Response, err error) {
+	p := x.proxy
+	if err := checkHeaders(x.in.Header); err != nil {
+		return nil, err
+	}
+	if x.body, err = x.readBody(); err != nil {
+		return nil, err
+	}
+	x.sendReceipt()
+	x.begun = p.opts.Now()
+	if x.countLeg() || x.fleet != nil {
+		// Count the request in the model's retry budget now, since it may queue for a long time
+		// before it gets a pod.
+		x.markKnown()
+	}
+	if x.isSpilledIn() && x.in.Header.Get(queueingHeader) == unmetDemand {
+		p.CountUnmet(x.req.Model)
+		return nil, refusedError(pool.NoPod, x.req.Model)
+	}
+	return x.roundTripOrRecall()
 }
 
 // withDeadlines applies the client's deadline and the total timeout to ctx.

@@ -105,7 +105,7 @@ func newVLLMRig(t *testing.T, tune func(*options), pods ...http.HandlerFunc) *vl
 func (g *rig) open(path, body string) *http.Response {
 	g.tb.Helper()
 	server := newUnstartedServer(g.tb, func(w http.ResponseWriter, r *http.Request) {
-		g.proxy.Forward(w, r, core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: strings.Contains(body, `"stream":true`)}})
+		g.proxy.Forward(w, r, &core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: strings.Contains(body, `"stream":true`)}})
 	})
 	server.Start()
 	g.tb.Cleanup(server.Close)

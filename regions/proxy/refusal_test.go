@@ -128,7 +128,7 @@ func TestClientsOwnWaitIsNotDoubled(t *testing.T) {
 			w := httptest.NewRecorder()
 			req := core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: true}}
 			in := newRequest(t, http.MethodPost, chatURL, strings.NewReader(streamChat), c.fields...)
-			client.proxy.Relay(w, in, req, &trial{failed: map[core.RegionID]time.Time{}})
+			client.proxy.Relay(w, in, &req, &trial{failed: map[core.RegionID]time.Time{}})
 			if w.Code != http.StatusTooManyRequests || asked != c.regions {
 				t.Errorf("%s: got %d after asking %d regions, want %d", name, w.Code, asked, c.regions)
 			}

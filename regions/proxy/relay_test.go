@@ -17,7 +17,7 @@ import (
 func (g *rig) postOpenAI(path, body string, streams bool) string {
 	g.tb.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		g.proxy.Forward(w, r, core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: streams}})
+		g.proxy.Forward(w, r, &core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: streams}})
 	}))
 	defer server.Close()
 	_, text, err := g.do(newRequest(g.tb, http.MethodPost, server.URL+path, strings.NewReader(body), "Accept-Encoding", "gzip, br"))

@@ -128,7 +128,7 @@ func newRig(tb testing.TB, tune func(*options), pods ...string) *rig {
 		if r.Header.Get("Test-Cache-Aware") != "" {
 			hashes, promptBytes = []uint64{1}, prefix.Bytes(1)
 		}
-		g.proxy.Forward(w, r, core.Query{Request: core.Request{
+		g.proxy.Forward(w, r, &core.Query{Request: core.Request{
 			Prefix: hashes, PromptBytes: promptBytes,
 			Model: model, Client: netip.MustParseAddr("198.51.100.7"),
 			Replayable: strings.Contains(r.URL.Path, "/generate") || strings.HasSuffix(r.URL.Path, "/ModelStreamInfer") || r.URL.Path == "/v1/completions",

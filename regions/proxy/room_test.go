@@ -28,7 +28,7 @@ func TestLongPromptWaitsForRoomAndDelaysNoOther(t *testing.T) {
 		status := make(chan int, 1)
 		go func() {
 			w := httptest.NewRecorder()
-			g.proxy.Forward(w, httptest.NewRequestWithContext(ctx, http.MethodPost, "/v2/models/llama/generate", strings.NewReader("{}")), req)
+			g.proxy.Forward(w, httptest.NewRequestWithContext(ctx, http.MethodPost, "/v2/models/llama/generate", strings.NewReader("{}")), &req)
 			status <- w.Code
 		}()
 		return status

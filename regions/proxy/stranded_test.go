@@ -83,7 +83,7 @@ func (g *jobRig) supervise() {
 func (g *jobRig) job(takes time.Duration) time.Duration {
 	w, began := httptest.NewRecorder(), time.Now()
 	r := newRequest(g.t, http.MethodPost, chatURL, strings.NewReader(`{"messages":[]}`), "Test-Takes", takes.String())
-	g.proxy.Forward(w, r, core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, Replayable: !g.unique}})
+	g.proxy.Forward(w, r, &core.Query{Request: core.Request{Model: llama, Frontend: core.OpenAI, Replayable: !g.unique}})
 	if w.Code != http.StatusOK {
 		return forever
 	}

@@ -48,8 +48,8 @@ func newPodAttempt(x *exchange, at place.Place, body answer.Payload) *attempt {
 	a.metering.quote = at.Pod.CachedTokens()
 	a.metering.own = at.Pod.OwnTokens()
 	a.sent = a.withOwnName(body)
-	traits := engine.Named(x.proxy.opts.Engine(at.PodID()))
-	a.addSalt(&traits)
+	traits := engine.Traits(x.proxy.opts.Engine(at.PodID()))
+	a.addSalt(traits)
 	a.router = traits.Router
 	if a.router != nil {
 		a.kind = retry.Router

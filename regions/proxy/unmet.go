@@ -41,7 +41,7 @@ func (p *Proxy) ReportUnmet(req core.Query) {
 		body, _ := json.Marshal(map[string]core.ModelName{"model": req.Model})                       // never fails
 		r, _ := http.NewRequestWithContext(ctx, http.MethodPost, "/tokenize", bytes.NewReader(body)) // likewise
 		r.Header.Set("Content-Type", "application/json")
-		p.Forward(noClient{}, r, core.Query{Request: core.Request{
+		p.Forward(noClient{}, r, &core.Query{Request: core.Request{
 			Model: req.Model, Frontend: core.OpenAI, NoSlot: true, Key: req.Key, Team: req.Team, AllowedRegions: req.AllowedRegions, Residency: req.Residency,
 		}})
 		<-ctx.Done()

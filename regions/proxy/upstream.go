@@ -20,9 +20,13 @@ import (
 func (a *attempt) newRequest() (link.Target, *http.Request) {
 	x := a.x
 	scheme, host := a.place.Address(x.req.Frontend)
-	out := &http.Request{Method: x.in.Method, Host: host}
-	out.URL = &url.URL{Scheme: scheme, Host: host, Path: x.path, RawPath: x.in.URL.RawPath, RawQuery: cleanQuery(x.in.URL.RawQuery)}
-	return link.Target{Scheme: scheme, Host: host, GRPC: x.req.Frontend == core.GRPC}, out
+	both := new(struct { // one allocation
+		out http.Request
+		url url.URL
+	})
+	both.url = url.URL{Scheme: scheme, Host: host, Path: x.path, RawPath: x.in.URL.RawPath, RawQuery: cleanQuery(x.in.URL.RawQuery)}
+	both.out.Method, both.out.Host, both.out.URL = x.in.Method, host, &both.url
+	return link.Target{Scheme: scheme, Host: host, GRPC: x.req.Frontend == core.GRPC}, &both.out
 }
 
 // complete adds the body to a prepared request, and the headers that every destination gets.

@@ -94,7 +94,7 @@ func (a *attempt) usageSource() rejecter {
 
 // askEngine fills in how the named engine is asked for token counts.
 func askEngine(r *answer.UsageRequest, name string) {
-	switch engine.Named(name).Usage {
+	switch engine.Traits(name).Usage {
 	case engine.UsageInTimings: // the option would move them to another chunk
 		r.Shape.Running = meter.RunningTimings
 	case engine.UsageContinuous:
@@ -157,11 +157,14 @@ func (a *attempt) meterBody(p []byte) {
 		if x.readsText() && a.read <= maxMeteredCall {
 			a.metering.message = append(a.metering.message, p...)
 		}
+	case x.infersText() && a.read <= maxMeteredCall:
+		a.metering.message = append(a.metering.message, p...)
 	case x.req.Frontend == core.OpenAI || x.readsText():
-		a.metering.tokens.Body(p)
-		if x.infersText() && a.read <= maxMeteredCall {
-			a.metering.message = append(a.metering.message, p...)
+		if kept := a.metering.message; kept != nil { // the response has become too long to keep
+			a.metering.message = nil
+			a.metering.tokens.Body(kept)
 		}
+		a.metering.tokens.Body(p)
 	}
 }
 

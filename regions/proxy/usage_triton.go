@@ -68,8 +68,11 @@ func (x *exchange) prepareCounting() {
 	}
 	profile := x.route.Profile
 	x.expectEcho(values.Echo(modelconfig.Family(profile.Name), profile.OmitsPrompt))
+	if !profile.Counted {
+		return
+	}
 	switch missing := values.MissingCounts(); {
-	case !profile.Counted, missing == nil:
+	case missing == nil:
 	case x.unary():
 		x.counting = &countingBody{added: missing, data: missing.AskGenerate(body)}
 	case x.unaryCall():
@@ -174,9 +177,10 @@ func (a *attempt) meterMessage() {
 			a.metering.tokens.Tensors(m)
 		}
 	} else if size, input, output := tensors.FromInfer(message, jsonSize(a.res.Header), "outputs").Output(); size > 0 {
-		a.metering.tokens.Reset() // the meter has scanned only the JSON, in case the response is too long to keep
 		a.metering.tokens.Event(size)
 		a.metering.tokens.Step(input, output)
+	} else {
+		a.metering.tokens.Body(message) // it may be incomplete, or have its text in another tensor
 	}
 }
 

@@ -163,7 +163,7 @@ func playOnProxy(t *testing.T, s failureSequence) (int, clientResult) {
 	p := proxy.New(o)
 	defer p.CloseIdle()
 	gateway := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		p.Forward(w, r, core.Query{Request: core.Request{Model: "llama", Replayable: true, Streams: true, Frontend: core.HTTP}})
+		p.Forward(w, r, &core.Query{Request: core.Request{Model: "llama", Replayable: true, Streams: true, Frontend: core.HTTP}})
 	}))
 	defer gateway.Close()
 

@@ -153,7 +153,7 @@ func (p *Proxy) Close() {
 func (p *Proxy) BodyLimits() client.Limits { return p.proxy.BodyLimits() }
 
 // Forward implements [gateway.Forwarder].
-func (p *Proxy) Forward(w http.ResponseWriter, r *http.Request, req core.Query) {
+func (p *Proxy) Forward(w http.ResponseWriter, r *http.Request, req *core.Query) {
 	t := &trip{proxy: p, model: req.Model, credential: credentialOf(r), hasBody: r.ContentLength != 0}
 	var listed bool
 	if t.route, listed, t.routeErr = p.routeFor(r.Context(), req.Model, place.RouteWait); t.routeErr == nil {

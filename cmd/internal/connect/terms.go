@@ -113,7 +113,7 @@ func (t *trip) askForTerms(ctx context.Context, id core.RegionID) (terms, error)
 	}
 	r.Header = t.credential
 	w := &recording{header: http.Header{}}
-	t.proxy.proxy.Relay(w, r, core.Query{Request: core.Request{NoSlot: true, Replayable: true, AllowedRegions: []core.RegionID{id}}}, t)
+	t.proxy.proxy.Relay(w, r, &core.Query{Request: core.Request{NoSlot: true, Replayable: true, AllowedRegions: []core.RegionID{id}}}, t)
 	var response struct {
 		Regions   []core.RegionID `json:"regions"`
 		Geography core.Residency  `json:"geography"`

@@ -11,12 +11,20 @@ import (
 // Sought appends the items whose prices can apply to a model with the given names, in order and without repetitions. At a
 // provider, that provider's come first. A name with Ollama's default tag also has the price of the name without it.
 func Sought(items []Item, provider string, names ...core.ModelName) []Item {
-	for _, at := range [...]string{provider, ""} {
-		for _, name := range names {
-			for _, item := range [...]Item{{name, at}, {withoutTag(name), at}} {
-				if item.Model != "" && !slices.Contains(items, item) {
-					items = append(items, item)
-				}
+	if provider != "" {
+		items = appendItems(items, provider, names)
+	}
+	return appendItems(items, "", names)
+}
+
+func appendItems(items []Item, provider string, names []core.ModelName) []Item {
+	for _, name := range names {
+		if name == "" {
+			continue
+		}
+		for _, item := range [...]Item{{name, provider}, {withoutTag(name), provider}} {
+			if item.Model != "" && !slices.Contains(items, item) {
+				items = append(items, item)
 			}
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
@@ -52,7 +53,24 @@ func (r *Row) add(s Row) {
 // plus returns the sum of two counts, or the largest count if the sum is larger.
 func plus(a, b int64) int64 { return a + min(b, math.MaxInt64-max(0, a)) }
 
-func dayOf(t time.Time) string { return t.UTC().Format(time.DateOnly) }
+// namedDay is the start of a day in UTC, with its date.
+type namedDay struct {
+	start int64 // seconds since 1970
+	date  string
+}
+
+// latestDay saves formatting the date for every request.
+var latestDay atomic.Pointer[namedDay]
+
+func dayOf(t time.Time) string {
+	const day = 24 * time.Hour
+	known := latestDay.Load()
+	if known == nil || t.Unix() < known.start || t.Unix() >= known.start+int64(day/time.Second) {
+		known = &namedDay{t.Truncate(day).Unix(), t.UTC().Format(time.DateOnly)}
+		latestDay.Store(known)
+	}
+	return known.date
+}
 
 // Row returns what r adds to the totals. It returns false for a request that no pod was given, and
 // for one that another region counts with its tokens.

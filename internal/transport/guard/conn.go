@@ -1,7 +1,6 @@
 package guard
 
 import (
-	"container/list"
 	"context"
 	"math/rand/v2"
 	"net"
@@ -92,12 +91,6 @@ func (c *conn) SetLinger(seconds int) error {
 	return nil
 }
 
-// listEntry is a connection's position in a list, if any.
-type listEntry struct {
-	in *list.List
-	at *list.Element
-}
-
 // clientOf returns the address that a connection counts against, or the zero value if it is
 // exempt.
 func (r *rules) clientOf(remote net.Addr) netip.Addr {
@@ -166,7 +159,7 @@ func (g *Guard) assignLocked(c *conn, client netip.Addr) {
 		}
 		g.clients[client].count++
 	}
-	g.moveLocked(c, func(p *connSet) *list.List { return &p.silent })
+	g.moveLocked(c, func(p *connSet) *connList { return &p.silent })
 }
 
 // limitUnusedLocked makes room for one more unused connection.
@@ -179,14 +172,14 @@ func (g *Guard) limitUnusedLocked(rules *rules) {
 // makeRoomLocked closes the oldest unused connection of the more numerous kind, and reports whether it found one. A flood
 // of new connections thus spares a balancer's idle ones, and old idle ones do not cost a burst its new ones.
 func (g *Guard) makeRoomLocked(p *connSet, why reason) bool {
-	oldest := p.silent.Front()
+	oldest := p.silent.oldest()
 	if p.idle.Len() > p.silent.Len() {
-		oldest = p.idle.Front()
+		oldest = p.idle.oldest()
 	}
 	if oldest == nil {
 		return false
 	}
-	g.closeLocked(oldest.Value.(*conn), why)
+	g.closeLocked(oldest, why)
 	return true
 }
 
@@ -199,16 +192,15 @@ func (g *Guard) closeLocked(c *conn, why reason) {
 
 // moveLocked moves a connection to the back of the global and per-client lists that the function
 // "of" selects. If that function is nil, the connection is removed from all lists.
-func (g *Guard) moveLocked(c *conn, of func(*connSet) *list.List) {
-	for i, p := range [...]*connSet{&g.all, g.clients[c.client]} {
-		if was := &c.entries[i]; was.in != nil {
-			was.in.Remove(was.at)
-			*was = listEntry{}
-		}
-		if p != nil && of != nil {
-			in := of(p)
-			c.entries[i] = listEntry{in, in.PushBack(c)}
-		}
+func (g *Guard) moveLocked(c *conn, of func(*connSet) *connList) {
+	c.entries[0].remove()
+	c.entries[1].remove()
+	if of == nil {
+		return
+	}
+	of(&g.all).add(c, &c.entries[0])
+	if own := g.clients[c.client]; own != nil {
+		of(own).add(c, &c.entries[1])
 	}
 }
 
@@ -247,7 +239,7 @@ func (g *Guard) onConnState(nc net.Conn, to http.ConnState) {
 		g.moveLocked(c, nil)
 	case http.StateIdle:
 		g.limitUnusedLocked(g.rules.Load())
-		g.moveLocked(c, func(p *connSet) *list.List { return &p.idle })
+		g.moveLocked(c, func(p *connSet) *connList { return &p.idle })
 	case http.StateNew, http.StateHijacked, http.StateClosed: // handled by Close
 	}
 }

@@ -7,7 +7,6 @@ package guard
 
 import (
 	"cmp"
-	"container/list"
 	"log/slog"
 	"maps"
 	"math"
@@ -136,8 +135,8 @@ type Guard struct {
 // close, oldest first.
 type connSet struct {
 	count  int
-	silent list.List // *conn that have sent nothing yet
-	idle   list.List // *conn between requests
+	silent connList // those that have sent nothing yet
+	idle   connList // those between requests
 }
 
 // New returns a Guard. It starts no goroutines.

@@ -40,6 +40,7 @@ type serverConn struct {
 	busy atomic.Bool
 
 	request  *http.Request
+	blank    http.Request // the request before a head is read into it
 	body     sizedBody
 	bodyErr  error // ended the body; io.EOF if it is complete
 	response response
@@ -57,7 +58,6 @@ func (c *serverConn) serve() {
 	c.open()
 	defer c.cancel()
 	c.setState(http.StateNew)
-	blank := *c.request
 	headBy := deadline(s.ReadHeaderTimeout) // only the first request's time runs from before its first byte
 	for until := headBy; c.await(until); until, headBy = deadline(s.IdleTimeout), (time.Time{}) {
 		head := c.in.head()
@@ -70,13 +70,10 @@ func (c *serverConn) serve() {
 		}
 		c.in.discard(len(head))
 		c.setState(http.StateActive)
-		c.response = response{conn: c, header: c.response.header}
 		if !c.handle() {
 			break
 		}
-		*c.request, *blank.URL = blank, url.URL{}
-		blank.Header, c.response.header = reuse(blank.Header), reuse(c.response.header)
-		c.request.Header = blank.Header
+		c.clearRequest()
 		c.setState(http.StateIdle)
 		c.busy.Store(false)
 	}
@@ -99,6 +96,13 @@ func (c *serverConn) open() {
 	if tls, ok := c.conn.(secure); ok {
 		c.request.TLS = new(tls.ConnectionState())
 	}
+	c.blank = *c.request
+}
+
+// clearRequest undoes what the parser and the handler have done to the request, and to the response's header.
+func (c *serverConn) clearRequest() {
+	c.blank.Header, c.response.header = reuse(c.blank.Header), reuse(c.response.header)
+	*c.request, *c.blank.URL = c.blank, url.URL{}
 }
 
 // reuse returns an empty header. It drops a large one, whose memory an idle connection would hold.
@@ -154,6 +158,7 @@ func (c *serverConn) handle() (reusable bool) {
 		}
 	}()
 	r := c.request
+	c.response = response{conn: c, header: c.response.header}
 	c.body, c.bodyErr, r.Body = sizedBody{&c.in, r.ContentLength}, nil, (*requestBody)(c)
 	if r.ContentLength == 0 {
 		r.Body = http.NoBody

@@ -329,20 +329,25 @@ func (e Engine) fronting(worker Engine) Engine {
 }
 
 // Named returns the engine with the given name, or the zero Engine.
-func Named(name string) Engine {
+func Named(name string) Engine { return *Traits(name) }
+
+// Traits is like [Named], but saves copying the row, which the caller must not change.
+func Traits(name string) *Engine {
 	if worker, ok := strings.CutPrefix(name, llmdPrefix); ok {
-		return Named(LLMD).withWorkers(Named(worker))
+		return new(Named(LLMD).withWorkers(Named(worker)))
 	}
 	if inner, ok := strings.CutPrefix(name, nimPrefix); ok {
-		return nimAround(Named(inner))
+		return new(nimAround(Named(inner)))
 	}
 	for i := range engines {
 		if engines[i].Name == name {
-			return engines[i]
+			return &engines[i]
 		}
 	}
-	return Engine{}
+	return &noEngine
 }
+
+var noEngine Engine
 
 // Statable returns the names of the engines that an operator can state. A router is of no use without the pages by which
 // it is detected.

@@ -207,6 +207,16 @@ func (inv *Inventory) Server(id core.PodID) Server {
 	return Server{}
 }
 
+// EngineName returns the name of the engine in a pod's [Inventory.Server], without copying the rest.
+func (inv *Inventory) EngineName(id core.PodID) string {
+	inv.mu.RLock()
+	defer inv.mu.RUnlock()
+	if e := inv.byID[id]; e != nil {
+		return e.server.Engine.Name
+	}
+	return ""
+}
+
 // Pod returns a pod as it was discovered, with labeled addresses, or the zero Pod.
 func (inv *Inventory) Pod(id core.PodID) core.Pod { return inv.find(id).pod }
 

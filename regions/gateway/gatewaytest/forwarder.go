@@ -30,8 +30,8 @@ type function struct {
 	forward func(http.ResponseWriter, *http.Request, core.Query)
 }
 
-func (f function) Forward(w http.ResponseWriter, r *http.Request, req core.Query) {
-	f.forward(w, r, req)
+func (f function) Forward(w http.ResponseWriter, r *http.Request, req *core.Query) {
+	f.forward(w, r, *req)
 }
 
 // Through returns a forwarder that sends requests through a proxy, as an agent's does.

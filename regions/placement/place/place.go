@@ -76,8 +76,7 @@ func (p Place) String() string {
 // Address returns the scheme and host for requests of the given API.
 func (p Place) Address(f core.Frontend) (scheme, host string) {
 	if p.Pod != nil {
-		pod := p.Pod.Pod()
-		return "http", pod.At(f).String()
+		return "http", p.Pod.Address(f)
 	}
 	to := p.Region.Endpoint()
 	return to.Scheme, to.HostPort()

@@ -4,7 +4,6 @@
 package client
 
 import (
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -52,6 +51,7 @@ type Body struct {
 	stream *source       // nil if the body is whole
 	length int64         // in bytes, -1 for a stream
 	took   time.Duration // time taken to receive a whole body
+	reader io.Reader     // of [storedBody]; created on demand, so that Forget frees the memory
 }
 
 // Read receives and decompresses the whole body of r, so that slow and broken
@@ -59,10 +59,10 @@ type Body struct {
 // call returns the same Body. The caller must call [Body.Release].
 func Read(r *http.Request, ctl *http.ResponseController, l Limits) (*Body, error) {
 	if done, ok := r.Body.(*storedBody); ok {
-		if done.body.length > l.Size {
+		if done.length > l.Size {
 			return nil, sizeError(l.Size)
 		}
-		return done.body, nil
+		return (*Body)(done), nil
 	}
 	if r.Body == nil || r.Body == http.NoBody || r.ContentLength == 0 {
 		return &Body{}, nil
@@ -82,7 +82,7 @@ func Read(r *http.Request, ctl *http.ResponseController, l Limits) (*Body, error
 		return nil, err
 	}
 	b.took = time.Since(began)
-	r.Body = &storedBody{body: b}
+	r.Body = (*storedBody)(b)
 	if r.ContentLength > 0 {
 		r.ContentLength = b.length
 	}
@@ -173,14 +173,11 @@ func decode(to io.Writer, from io.Reader, encoding string, limit int64) (n int64
 }
 
 // storedBody replaces the body of a request that [Read] has received.
-type storedBody struct {
-	body   *Body
-	reader io.Reader // created on demand, so that Forget frees the memory
-}
+type storedBody Body
 
 func (s *storedBody) Read(p []byte) (int, error) {
 	if s.reader == nil {
-		s.reader = s.body.Content()
+		s.reader = (*Body)(s).Content()
 	}
 	return s.reader.Read(p)
 }
@@ -190,7 +187,7 @@ func (*storedBody) Close() error { return nil }
 // UploadTime returns how long [Read] took for r, or 0 if it has not been called.
 func UploadTime(r *http.Request) time.Duration {
 	if done, ok := r.Body.(*storedBody); ok {
-		return done.body.took
+		return done.took
 	}
 	return 0
 }
@@ -215,10 +212,11 @@ func (b *Body) Memory() int64 {
 	return int64(cap(b.stored.Bytes()))
 }
 
-// Bytes returns a copy of a whole body. It loads a large body into memory; prefer Content or WriteTo.
+// Bytes returns a whole body, which must not be changed, and is valid until Forget or Release. It loads a large body into
+// memory; prefer Content or WriteTo.
 func (b *Body) Bytes() []byte {
 	if data := b.stored.Bytes(); data != nil {
-		return bytes.Clone(data)
+		return data
 	}
 	data, err := io.ReadAll(b.stored.Reader())
 	if err != nil || len(data) == 0 {

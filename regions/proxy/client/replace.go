@@ -16,7 +16,7 @@ func Replace(r *http.Request, l Limits, write func(io.Writer) error) (*Body, err
 		return nil, err
 	}
 	b.length = b.stored.Size()
-	r.Body = &storedBody{body: b}
+	r.Body = (*storedBody)(b)
 	if r.ContentLength > 0 {
 		r.ContentLength = b.length
 	}

@@ -13,13 +13,14 @@ type Counts []string
 
 // MissingCounts returns the counts that a request for a single prompt says nothing about.
 func (v Values) MissingCounts() (missing Counts) {
-	if len(v[textInput]) != 1 {
+	if v.tensors[promptID].elements != 1 {
 		return nil
 	}
-	for _, name := range []string{inputCount, outputCount} {
-		if _, stated := v[askPrefix+name]; !stated {
-			missing = append(missing, name)
-		}
+	if !v.tensors[askInputID].isPresent {
+		missing = append(missing, inputCount)
+	}
+	if !v.tensors[askOutputID].isPresent {
+		missing = append(missing, outputCount)
 	}
 	return missing
 }

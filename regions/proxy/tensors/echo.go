@@ -1,9 +1,8 @@
 package tensors
 
 import (
+	"bytes"
 	"regexp"
-	"slices"
-	"strings"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/regions/engines/modelconfig"
@@ -23,38 +22,30 @@ var specialToken = regexp.MustCompile(`<\|\w+\|>|</?s>|<(?:bos|eos|(?:start|end)
 
 // Echo returns the echo that a request gets from a model. omitsPrompt is the model's default.
 func (v Values) Echo(family modelconfig.Family, omitsPrompt bool) Echo {
-	if len(v) == 0 {
+	if v.isEmpty() {
 		return Echo{unknown: family != modelconfig.VLLM}
 	}
-	streams, excludes := v[stream], v[exclude]
+	streams, excludes := v.tensors[streamID], v.tensors[excludeID]
 	if family == modelconfig.LLMAPI {
-		streams, excludes = v[streamInAPI], v[excludeInAPI]
+		streams, excludes = v.tensors[streamInAPIID], v.tensors[excludeInAPIID]
 	}
-	if len(excludes) > 0 {
-		omitsPrompt = mayBeTrue(excludes)
+	if excludes.elements > 0 {
+		omitsPrompt = excludes.mayBeTrue
 	}
-	if omitsPrompt || mayBeTrue(streams) {
+	if omitsPrompt || streams.mayBeTrue {
 		return Echo{}
 	}
 	e := Echo{counted: family != modelconfig.VLLM}
-	for _, element := range v[textInput] {
-		prompt, _ := element.(string)
+	for _, prompt := range v.prompts {
 		if e.counted {
-			prompt = specialToken.ReplaceAllLiteralString(prompt, "")
+			prompt = specialToken.ReplaceAllLiteral(prompt, nil)
 		}
 		e.size += len(prompt)
-		for _, escaped := range []string{`"`, `\`, "\n", "\r", "\t"} {
-			e.escapes += strings.Count(prompt, escaped)
+		for _, escaped := range []byte("\"\\\n\r\t") {
+			e.escapes += bytes.Count(prompt, []byte{escaped})
 		}
 	}
 	return e
-}
-
-func mayBeTrue(elements []any) bool {
-	return slices.ContainsFunc(elements, func(element any) bool {
-		flag, isFlag := element.(bool)
-		return flag || !isFlag
-	})
 }
 
 // Escaped returns the echo for output that was measured as JSON.

@@ -13,9 +13,9 @@ import (
 func (c Counts) AskInfer(body []byte, jsonSize int) ([]byte, int) {
 	head, data := splitInfer(body, jsonSize)
 	shape := []byte("[1]")
-	for _, in := range parseObjects(parseObject(head).get("inputs")) {
-		if in.text("name") == textInput && in.get("shape") != nil {
-			shape = in.get("shape")
+	for _, raw := range splitList(parseObject(head).get("inputs")) {
+		if in, _ := nextTensor(raw, 0); string(unquote(in.name)) == textInput && in.shape != nil {
+			shape = in.shape
 		}
 	}
 	for _, name := range c {
@@ -32,7 +32,7 @@ const noSequence = `"sequence_id":0,"sequence_start":false,"sequence_end":false`
 
 // HideInInfer returns a response without the counts, or unchanged if it is incomplete.
 func (c Counts) HideInInfer(body []byte, jsonSize int) ([]byte, int) {
-	if len(FromInfer(body, jsonSize, "outputs")) == 0 {
+	if FromInfer(body, jsonSize, "outputs").isEmpty() {
 		return body, jsonSize
 	}
 	head, data := splitInfer(body, jsonSize)
@@ -40,9 +40,9 @@ func (c Counts) HideInInfer(body []byte, jsonSize int) ([]byte, int) {
 	var hidden int
 	head = editList(head, "outputs", func(list [][]byte) (kept [][]byte) {
 		for _, raw := range list {
-			out := parseObject(raw)
-			size := min(max(0, binarySize(out)), len(data))
-			if !slices.Contains(c, out.text("name")) {
+			out, _ := nextTensor(raw, 0)
+			size := min(max(0, out.binarySize()), len(data))
+			if !slices.Contains(c, string(unquote(out.name))) {
 				kept, keptData = append(kept, raw), append(keptData, data[:size]...)
 			}
 			data = data[size:]
@@ -61,10 +61,6 @@ func splitInfer(body []byte, jsonSize int) (head, data []byte) {
 		return body, nil
 	}
 	return body[:jsonSize], body[jsonSize:]
-}
-
-func binarySize(tensor object) int {
-	return decode[int](parseObject(tensor.get("parameters")).get("binary_data_size"))
 }
 
 // editList replaces the elements of a JSON object's list, unless it is missing or empty. All other bytes stay.

@@ -27,36 +27,77 @@ func (o object) get(key string) []byte {
 	return nil
 }
 
-// text returns the value of a key if it is a string, and otherwise "".
-func (o object) text(key string) string { return string(unquote(o.get(key))) }
-
-// parseObject returns nil unless text is a valid JSON object.
-func parseObject(text []byte) object {
-	if o, end := nextObject(text, 0); jsontext.SkipSpace(text, end) == len(text) {
-		return o
+// parseObject returns nil unless text is a valid JSON object with members.
+func parseObject(text []byte) (members object) {
+	end := walkObject(text, 0, func(key []byte, at int) int {
+		value, end := nextValue(text, at)
+		members = append(members, objectMember{key, value})
+		return end
+	})
+	if jsontext.SkipSpace(text, end) != len(text) {
+		return nil
 	}
-	return nil
+	return members
 }
 
-// nextObject returns the object at an offset and the offset after it, or nil and -1.
-func nextObject(text []byte, at int) (members object, end int) {
-	if at = jsontext.Skip(text, at, '{'); at < 0 {
-		return nil, -1
+// walkObject calls read with each key of the object at an offset, and with the offset of its value. Like read, it returns the
+// offset after what it has read, or -1 if that is invalid.
+func walkObject(text []byte, at int, read func(key []byte, at int) int) int {
+	at = jsontext.Skip(text, at, '{')
+	if end := jsontext.Skip(text, at, '}'); end >= 0 {
+		return end
 	}
-	members = make(object, 0, 4) // as many as a tensor usually has
-	for jsontext.Skip(text, at, '}') < 0 {
-		if len(members) > 0 {
-			at = jsontext.Skip(text, at, ',')
+	for next := at; next >= 0; next = jsontext.Skip(text, at, ',') {
+		start := jsontext.SkipSpace(text, next)
+		keyEnd := jsontext.SkipString(text, start)
+		if at = jsontext.Skip(text, keyEnd, ':'); at >= 0 {
+			at = read(unquote(text[start:keyEnd]), at)
 		}
-		key, keyEnd := nextValue(text, at)
-		value, end := nextValue(text, jsontext.Skip(text, keyEnd, ':'))
-		if end < 0 || key[0] != '"' {
-			return nil, -1
-		}
-		members = append(members, objectMember{unquote(key), value})
-		at = end
 	}
-	return members, jsontext.Skip(text, at, '}')
+	return jsontext.Skip(text, at, '}')
+}
+
+// walkList is like walkObject for the elements of a list.
+func walkList(text []byte, at int, read func(at int) int) int {
+	at = jsontext.Skip(text, at, '[')
+	if end := jsontext.Skip(text, at, ']'); end >= 0 {
+		return end
+	}
+	for next := at; next >= 0; next = jsontext.Skip(text, at, ',') {
+		at = read(next)
+	}
+	return jsontext.Skip(text, at, ']')
+}
+
+// tensorMembers holds the values of a tensor's members, or nil for those that it lacks.
+type tensorMembers struct{ name, datatype, shape, parameters, data []byte }
+
+// nextTensor returns the tensor or the null at an offset, and the offset after it or -1.
+func nextTensor(text []byte, at int) (t tensorMembers, end int) {
+	if jsontext.Skip(text, at, 'n') >= 0 {
+		return t, jsontext.SkipValue(text, at)
+	}
+	end = walkObject(text, at, func(key []byte, at int) int {
+		value, end := nextValue(text, at)
+		switch string(key) {
+		case "name":
+			t.name = value
+		case "datatype":
+			t.datatype = value
+		case "shape":
+			t.shape = value
+		case "parameters":
+			t.parameters = value
+		case "data":
+			t.data = value
+		}
+		return end
+	})
+	return t, end
+}
+
+func (t *tensorMembers) binarySize() int {
+	return decode[int](parseObject(t.parameters).get("binary_data_size"))
 }
 
 // nextValue returns the value at an offset and the offset after it, or nil and -1.
@@ -72,27 +113,12 @@ func nextValue(text []byte, at int) (value []byte, end int) {
 
 // splitList returns the elements of a list, or nil for any other value.
 func splitList(value []byte) (elements [][]byte) {
-	element, end := nextValue(value, jsontext.Skip(value, 0, '['))
-	for end >= 0 {
+	walkList(value, 0, func(at int) int {
+		element, end := nextValue(value, at)
 		elements = append(elements, element)
-		element, end = nextValue(value, jsontext.Skip(value, end, ','))
-	}
+		return end
+	})
 	return elements
-}
-
-// parseObjects returns the elements of a list of objects and nulls, or nil for any other value.
-func parseObjects(value []byte) (objects []object) {
-	for at := jsontext.Skip(value, 0, '['); at >= 0; {
-		o, end := nextObject(value, at)
-		if o == nil {
-			var element []byte
-			if element, end = nextValue(value, at); string(element) != "null" {
-				return nil
-			}
-		}
-		objects, at = append(objects, o), jsontext.Skip(value, end, ',')
-	}
-	return objects
 }
 
 // unquote returns the content of a string, or nil for any other value.
@@ -106,23 +132,28 @@ func unquote(value []byte) []byte {
 	return []byte(decode[string](value))
 }
 
-// appendData appends the elements of a tensor's data, which may be one value or nested lists.
-func appendData(list []any, value []byte) []any {
+// addData adds the elements of a tensor's data, which may be one value or nested lists.
+func (t tensor) addData(value []byte) {
 	if inner := bytes.Trim(value, "[] \t\r\n"); jsontext.SkipString(inner, 0) == len(inner) {
-		return append(list, string(unquote(inner))) // a single text
+		t.addText(unquote(inner))
+		return
 	}
-	return appendElements(list, decode[any](value))
+	t.addDecoded(decode[any](value))
 }
 
-func appendElements(list []any, value any) []any {
-	inner, isList := value.([]any)
-	if !isList {
-		return append(list, value)
+func (t tensor) addDecoded(value any) {
+	switch value := value.(type) {
+	case []any:
+		for _, element := range value {
+			t.addDecoded(element)
+		}
+	case string:
+		t.addText([]byte(value))
+	case float64:
+		t.addNumber(value)
+	default:
+		t.add(value != false)
 	}
-	for _, element := range inner {
-		list = appendElements(list, element)
-	}
-	return list
 }
 
 // decode returns a JSON value, or the zero value if it is missing or has another type.

@@ -5,38 +5,102 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/rhumb-lb/rhumb/internal/formats/jsontext"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 )
 
-// The tensors that this package reads.
 const (
-	textInput, textOutput     = "text_input", "text_output"
-	inputCount, outputCount   = "num_input_tokens", "num_output_tokens"
-	askPrefix                 = "return_"
-	stream, exclude           = "stream", "exclude_input_in_output"
-	streamInAPI, excludeInAPI = "streaming", "sampling_param_exclude_input_from_output" // of TensorRT-LLM's LLM API
+	textInput               = "text_input"
+	inputCount, outputCount = "num_input_tokens", "num_output_tokens"
+	askPrefix               = "return_"
 )
 
-var names = []string{
-	textInput, textOutput, inputCount, outputCount, askPrefix + inputCount, askPrefix + outputCount, stream, exclude, streamInAPI, excludeInAPI,
+// id is the index of a tensor in names.
+type id int
+
+const (
+	promptID id = iota
+	outputID
+	inputCountID
+	outputCountID
+	askInputID
+	askOutputID
+	streamID
+	excludeID
+	streamInAPIID // of TensorRT-LLM's LLM API, like the next
+	excludeInAPIID
+)
+
+var names = [...]string{
+	promptID: textInput, outputID: "text_output", inputCountID: inputCount, outputCountID: outputCount,
+	askInputID: askPrefix + inputCount, askOutputID: askPrefix + outputCount, streamID: "stream", excludeID: "exclude_input_in_output",
+	streamInAPIID: "streaming", excludeInAPIID: "sampling_param_exclude_input_from_output",
 }
 
-// Values holds the elements of a message's tensors by name: strings, booleans and float64s. It is nil for a message that
+// Values sums up those tensors of a message that this package reads. The zero value stands for a message that has none, or
 // could not be read.
-type Values map[string][]any
+type Values struct {
+	tensors [len(names)]summary
+	prompts [][]byte // the texts of textInput, which may refer to the message's memory
+}
+
+// summary is what matters of a tensor's elements.
+type summary struct {
+	isPresent bool
+	mayBeTrue bool // an element is something other than false
+	elements  int
+	textSize  int // the bytes of all texts
+	sum       int // of the plausible counts
+}
+
+// tensor is a tensor that is being read into values.
+type tensor struct {
+	values *Values
+	id     id
+}
+
+// begin returns the tensor with the given name, or false if this package does not read it.
+func (v *Values) begin(name string) (tensor, bool) {
+	at := slices.Index(names[:], name)
+	if at >= 0 {
+		v.tensors[at].isPresent = true
+	}
+	return tensor{v, id(at)}, at >= 0
+}
+
+// add counts an element, and returns the summary.
+func (t tensor) add(mayBeTrue bool) *summary {
+	s := &t.values.tensors[t.id]
+	s.elements++
+	s.mayBeTrue = s.mayBeTrue || mayBeTrue
+	return s
+}
+
+func (t tensor) addText(text []byte) {
+	if t.add(true).textSize += len(text); t.id == promptID && len(text) > 0 {
+		t.values.prompts = append(t.values.prompts, text)
+	}
+}
+
+func (t tensor) addNumber(n float64) {
+	const implausible = 1 << 24
+	if s := t.add(true); n > 0 && n < implausible {
+		s.sum += int(n)
+	}
+}
 
 // FromGenerate reads the body of a generate request.
-func FromGenerate(body []byte) Values {
+func FromGenerate(body []byte) (v Values) {
 	top := parseObject(body)
 	nested := parseObject(top.get("parameters"))
-	if top == nil || nested.get("parameters") != nil {
-		return nil
+	if nested.get("parameters") != nil {
+		return Values{}
 	}
-	v := Values{}
 	for _, name := range names {
 		for _, level := range []object{top, nested} {
 			if raw := level.get(name); raw != nil {
-				v[name] = appendData(v[name], raw)
+				t, _ := v.begin(name)
+				t.addData(raw)
 			}
 		}
 	}
@@ -45,58 +109,76 @@ func FromGenerate(body []byte) Values {
 
 // FromInfer reads the "inputs" or "outputs" of an infer body. jsonSize is the length of its JSON if binary data
 // follows, and otherwise 0.
-func FromInfer(body []byte, jsonSize int, member string) Values {
-	head, rest := splitInfer(body, jsonSize)
-	v := Values{}
-	for _, t := range parseObjects(parseObject(head).get(member)) {
-		size := binarySize(t)
-		if size < 0 || size > len(rest) {
-			return nil
+func FromInfer(body []byte, jsonSize int, member string) (v Values) {
+	head, data := splitInfer(body, jsonSize)
+	end := walkObject(head, 0, func(key []byte, at int) int {
+		if string(key) == member {
+			v = Values{} // as in Triton, the last of repeated members counts
+			if end := v.readTensors(head, at, data); end >= 0 {
+				return end
+			}
+			v = Values{}
 		}
-		switch name := t.text("name"); {
-		case !slices.Contains(names, name):
-		case size > 0:
-			v[name] = append(v[name], unpack(t.text("datatype"), rest[:size])...)
-		default:
-			v[name] = appendData(v[name], t.get("data"))
-		}
-		rest = rest[size:]
+		return jsontext.SkipValue(head, at)
+	})
+	if jsontext.SkipSpace(head, end) != len(head) {
+		return Values{}
 	}
 	return v
+}
+
+// readTensors reads the list of tensors at an offset, whose binary data is in data. It returns the offset after the list, or -1.
+func (v *Values) readTensors(head []byte, at int, data []byte) int {
+	return walkList(head, at, func(at int) int {
+		members, end := nextTensor(head, at)
+		size := members.binarySize()
+		if end < 0 || size < 0 || size > len(data) {
+			return -1
+		}
+		switch t, isRead := v.begin(string(unquote(members.name))); {
+		case !isRead:
+		case size > 0:
+			t.addRaw(string(unquote(members.datatype)), data[:size])
+		default:
+			t.addData(members.data)
+		}
+		data = data[size:]
+		return end
+	})
 }
 
 // FromCall reads a gRPC request.
-func FromCall(r *inferencepb.ModelInferRequest) Values {
-	v, raw := Values{}, r.GetRawInputContents()
+func FromCall(r *inferencepb.ModelInferRequest) (v Values) {
+	raw := r.GetRawInputContents()
 	for n, in := range r.GetInputs() {
-		name := in.GetName()
-		if !slices.Contains(names, name) {
+		t, isRead := v.begin(in.GetName())
+		if !isRead {
 			continue
 		}
 		if n < len(raw) {
-			v[name] = append(v[name], unpack(in.GetDatatype(), raw[n])...)
+			t.addRaw(in.GetDatatype(), raw[n])
 		}
 		for _, text := range in.GetContents().GetBytesContents() {
-			v[name] = append(v[name], string(text))
+			t.addText(text)
 		}
 		for _, flag := range in.GetContents().GetBoolContents() {
-			v[name] = append(v[name], flag)
+			t.add(flag)
 		}
 	}
 	return v
 }
 
-// unpack returns the elements of raw contents, as far as they are valid.
-func unpack(datatype string, raw []byte) (list []any) {
+// addRaw adds the elements of raw contents, as far as they are valid.
+func (t tensor) addRaw(datatype string, raw []byte) {
 	const word = 4
 	switch datatype {
 	case "BOOL":
 		for _, flag := range raw {
-			list = append(list, flag != 0)
+			t.add(flag != 0)
 		}
 	case "INT32", "UINT32":
 		for ; len(raw) >= word; raw = raw[word:] {
-			list = append(list, float64(binary.LittleEndian.Uint32(raw)))
+			t.addNumber(float64(binary.LittleEndian.Uint32(raw)))
 		}
 	case "BYTES":
 		for len(raw) >= word {
@@ -104,27 +186,18 @@ func unpack(datatype string, raw []byte) (list []any) {
 			if end > uint64(len(raw)) {
 				break
 			}
-			list, raw = append(list, string(raw[word:end])), raw[end:]
+			t.addText(raw[word:end])
+			raw = raw[end:]
 		}
 	}
-	return list
+}
+
+// isEmpty reports whether the message has none of the tensors, or could not be read.
+func (v Values) isEmpty() bool {
+	return !slices.ContainsFunc(v.tensors[:], func(s summary) bool { return s.isPresent })
 }
 
 // Output returns the bytes of a response's text, and the token counts that it reports.
 func (v Values) Output() (size, input, output int) {
-	for _, element := range v[textOutput] {
-		text, _ := element.(string)
-		size += len(text)
-	}
-	return size, v.sum(inputCount), v.sum(outputCount)
-}
-
-func (v Values) sum(name string) (total int) {
-	const implausible = 1 << 24
-	for _, element := range v[name] {
-		if n, _ := element.(float64); n > 0 && n < implausible {
-			total += int(n)
-		}
-	}
-	return total
+	return v.tensors[outputID].textSize, v.tensors[inputCountID].sum, v.tensors[outputCountID].sum
 }

@@ -1,5 +1,5 @@
 // Package watchdog implements the stall watchdog. It enforces first-byte and inter-token timeouts,
-// and shortens them once the pod is out of rotation.
+// and has a silent attempt reviewed once its pod is out of rotation.
 package watchdog
 
 import (
@@ -13,23 +13,25 @@ import (
 var ErrAbandoned = errors.New("the pod is out of rotation and has stopped sending")
 
 const (
-	// abandonedWait is the stall timeout on a pod out of rotation, for requests that can move to
-	// another pod. It is about ten times the usual gap between tokens, so a pod that is draining
-	// but still generating keeps its requests.
-	abandonedWait = time.Second
-	// abandonedLast is like abandonedWait, for requests that cannot move off a dead pod. They fail
-	// after this time instead of waiting for the full timeout.
-	abandonedLast = 30 * time.Second
+	// reviewEvery is how often a silent attempt on a pod out of rotation is reviewed. It is about ten times the usual gap
+	// between tokens, so a pod that is draining but still generating keeps its requests.
+	reviewEvery = time.Second
 	// late is the tolerated timer delay. A longer delay means that this process
 	// was not scheduled, and so could not have read the response either.
 	late = 100 * time.Millisecond
 )
 
-// Watchdog is the watchdog of one attempt. It is stopped while the proxy waits for the client.
+// Attempt is what a watchdog guards. Its methods run on the timer's goroutine.
+type Attempt interface {
+	// TimeOut is called when a wait has reached its limit.
+	TimeOut(why error)
+	// Review is called for each further second of a wait on a pod that is out of rotation.
+	Review()
+}
+
+// Watchdog is the watchdog of one attempt. It is stopped at first, and while the proxy waits for the client.
 type Watchdog struct {
-	// Paused reports whether a pod out of rotation may yet go on with its requests. One that cannot move then waits
-	// for the full timeout. It runs on the timer's goroutine, and may be nil.
-	Paused func() bool
+	Attempt Attempt
 
 	mu        sync.Mutex
 	timer     *time.Timer
@@ -37,20 +39,11 @@ type Watchdog struct {
 	since     time.Time // start of the current wait
 	due       time.Time // when the timer is to fire; zero if it is not running
 	limit     time.Duration
-	why       error // passed to end on timeout
+	why       error // passed to TimeOut
 	abandoned bool
-	movable   func() bool
-	end       func(why error)
 }
 
-// New returns a stopped watchdog. movable reports whether the request can move to another pod,
-// and end cancels the attempt. Both run on the timer's goroutine.
-func New(movable func() bool, end func(why error)) *Watchdog {
-	return &Watchdog{movable: movable, end: end}
-}
-
-// Wait starts or restarts the timer. If it expires after limit, the attempt is
-// canceled, and the error why becomes the cause.
+// Wait starts or restarts the timer. If it expires after limit, the attempt times out with the error why.
 func (v *Watchdog) Wait(limit time.Duration, why error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -110,8 +103,8 @@ func (v *Watchdog) Abandon(out bool) {
 func (v *Watchdog) armLocked(now time.Time) {
 	left := v.limit - now.Sub(v.since)
 	if v.abandoned {
-		// Check when the wait has lasted abandonedWait, and at that interval from then on.
-		left = min(left, abandonedWait-now.Sub(v.since)%abandonedWait)
+		// Check when the wait has lasted reviewEvery, and at that interval from then on.
+		left = min(left, reviewEvery-now.Sub(v.since)%reviewEvery)
 	}
 	left = max(left, 0)
 	due := now.Add(left)
@@ -136,16 +129,16 @@ func (v *Watchdog) fire() {
 	silent := time.Since(v.since)
 	over, out, why := v.waits && silent >= v.limit, v.waits && v.abandoned, v.why
 	v.mu.Unlock()
-	switch {
-	case over:
-		v.end(why)
-	case out && silent >= abandonedLast && (v.Paused == nil || !v.Paused()), out && silent >= abandonedWait && v.movable():
-		v.end(ErrAbandoned)
-	default:
-		v.mu.Lock()
-		defer v.mu.Unlock()
-		if v.waits {
-			v.armLocked(time.Now())
-		}
+	if over {
+		v.Attempt.TimeOut(why)
+		return
+	}
+	if out && silent >= reviewEvery {
+		v.Attempt.Review()
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.waits {
+		v.armLocked(time.Now())
 	}
 }
