@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -22,6 +23,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 )
 
@@ -54,15 +56,15 @@ func shapes() []shape {
 	completion := `{"choices":[{"index":0,"message":{"content":"` + text + `"},"finish_reason":"length"}],` +
 		`"usage":{"prompt_tokens":16000,"completion_tokens":190},` + chatEnd
 	return []shape{
-		{"infer", infer.request, infer.response, tensorEnd, tensorEnd, false, 999, 999},
-		{"keyed-infer", infer.request, infer.response, tensorEnd, tensorEnd, true, 999, 999},
+		{"infer", infer.request, infer.response, tensorEnd, tensorEnd, false, 60, 14},
+		{"keyed-infer", infer.request, infer.response, tensorEnd, tensorEnd, true, 74, 15},
 		{
 			"keyed-chat", post("/v1/chat/completions", `{"messages":[`+strings.Repeat(message+",", 31)+message+"],"+chatEnd),
-			plainMessage(ok, completion), chatEnd, chatEnd, true, 999, 999,
+			plainMessage(ok, completion), chatEnd, chatEnd, true, 84, 16,
 		},
 		{
 			"keyed-stream", post("/v1/chat/completions", `{"messages":[`+message+`],"stream":true,"stream_options":{"include_usage":true},`+chatEnd),
-			streamedChat(200), chatEnd, "\r\n0\r\n\r\n", true, 999, 999,
+			streamedChat(200), chatEnd, "\r\n0\r\n\r\n", true, 250, 110,
 		},
 	}
 }
@@ -102,26 +104,63 @@ func countSwitches() (n uint64) {
 	return n
 }
 
-// TestRequestsAllocateLittle judges the cheapest of many requests, since probes and emptied pools add to some.
+// leastAllocated returns the allocations and bytes of the cheapest of many requests, since probes and emptied pools add to some.
+func leastAllocated(t *testing.T, send func()) (allocations, size uint64) {
+	t.Helper()
+	if virtualtime.Raced {
+		t.Skip("the race detector makes pools drop their buffers")
+	}
+	allocations, size = math.MaxUint64, math.MaxUint64
+	var before, after runtime.MemStats
+	for range 100 {
+		runtime.ReadMemStats(&before)
+		send()
+		runtime.ReadMemStats(&after)
+		allocations, size = min(allocations, after.Mallocs-before.Mallocs), min(size, after.TotalAlloc-before.TotalAlloc)
+	}
+	t.Logf("%d allocations of %d bytes in all", allocations, size)
+	return allocations, size
+}
+
 func TestRequestsAllocateLittle(t *testing.T) {
 	for _, s := range shapes() {
 		t.Run(s.name, func(t *testing.T) {
-			send := s.start(t)
-			allocations, size := uint64(math.MaxUint64), uint64(math.MaxUint64)
-			var before, after runtime.MemStats
-			for range 100 {
-				runtime.ReadMemStats(&before)
-				send()
-				runtime.ReadMemStats(&after)
-				allocations, size = min(allocations, after.Mallocs-before.Mallocs), min(size, after.TotalAlloc-before.TotalAlloc)
-			}
-			t.Logf("%d allocations of %d bytes in all", allocations, size)
-			if allocations > s.allocations || size > s.kilobytes*1000 {
+			if allocations, size := leastAllocated(t, s.start(t)); allocations > s.allocations || size > s.kilobytes*1000 {
 				t.Errorf("want at most %d allocations of %d kB", s.allocations, s.kilobytes)
 			}
 		})
 	}
 }
+
+// TestCallsAllocateLittle deducts the allocations of the client and the pod, which use net/http for HTTP/2.
+func TestCallsAllocateLittle(t *testing.T) {
+	const mostAllocations = 215
+	message := append([]byte("\x00\x00\x00\x03\xf2\x0a\x05llama\x3a\xe8\x07"), make([]byte, 1000)...) // a model name and raw contents
+	transport := &http.Transport{Protocols: new(http.Protocols)}
+	transport.Protocols.SetUnencryptedHTTP2(true)
+	callsTo := func(address string) uint64 {
+		defer transport.CloseIdleConnections()
+		allocations, _ := leastAllocated(t, func() {
+			r, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+address+inferCall, bytes.NewReader(message))
+			r.Header = http.Header{"Content-Type": {"application/grpc"}, "Te": {"trailers"}}
+			res, err := transport.RoundTrip(r)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer res.Body.Close()
+			if n, err := io.Copy(io.Discard, res.Body); n != int64(len(message)) {
+				t.Fatalf("got %d bytes, the error %v and the headers %v", n, err, res.Header)
+			}
+		})
+		return allocations
+	}
+	s := new(shape)
+	if own := callsTo(s.startAgent(t).Addrs()[0].String()) - callsTo(s.listen(t).String()); own > mostAllocations {
+		t.Errorf("the agent has %d allocations, want at most %d", own, mostAllocations)
+	}
+}
+
+const inferCall = "/inference.GRPCInferenceService/ModelInfer"
 
 // start runs an agent with one ready pod until the test ends. It returns a function that sends one request.
 func (s *shape) start(tb testing.TB) (send func()) {
@@ -157,6 +196,12 @@ func exchangeMessages(conn net.Conn, message, buffer []byte, start, end string) 
 // ServeHTTP is a pod that responds at once. It takes a connection from net/http at the client's first request.
 func (s *shape) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
+	case r.URL.Path == inferCall:
+		w.Header().Set("Content-Type", "application/grpc")
+		w.Header().Set(http.TrailerPrefix+"Grpc-Status", "0")
+		message, _ := io.ReadAll(r.Body)
+		_, _ = w.Write(message)
+		return
 	case r.URL.Path == "/v1/models":
 		_, _ = io.WriteString(w, `{"object":"list","data":[{"id":"llama","object":"model","owned_by":"vllm","max_model_len":131072}]}`)
 		return
@@ -179,14 +224,22 @@ func (s *shape) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// listen serves one port of the pod until the test ends.
+func (s *shape) listen(tb testing.TB) netip.AddrPort {
+	tb.Helper()
+	server := httptest.NewUnstartedServer(s)
+	server.Config.Protocols = new(http.Protocols)
+	server.Config.Protocols.SetHTTP1(true)
+	server.Config.Protocols.SetUnencryptedHTTP2(true)
+	server.Start()
+	tb.Cleanup(server.Close)
+	return netip.MustParseAddrPort(server.Listener.Addr().String())
+}
+
 func (s *shape) startAgent(tb testing.TB) *Agent {
 	tb.Helper()
-	port := func() netip.AddrPort {
-		server := httptest.NewServer(s)
-		tb.Cleanup(server.Close)
-		return netip.MustParseAddrPort(server.Listener.Addr().String())
-	}
-	source, err := discovery.NewStatic([]core.Pod{{ID: "pod", HTTP: port(), OpenAI: port(), Models: []core.PodModel{{Name: "llama", Slots: podSlots}}}})
+	pod := core.Pod{ID: "pod", HTTP: s.listen(tb), GRPC: s.listen(tb), OpenAI: s.listen(tb), Models: []core.PodModel{{Name: "llama", Slots: podSlots}}}
+	source, err := discovery.NewStatic([]core.Pod{pod})
 	if err != nil {
 		tb.Fatal(err)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/formats/peek"
+	"github.com/rhumb-lb/rhumb/internal/transport/heads"
 	"github.com/rhumb-lb/rhumb/regions/gateway/fields"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
@@ -117,7 +118,7 @@ func (inbound *requestState) readJSON(r *http.Request, body *client.Body, limits
 	noState := inbound.state
 	if inbound.scanJSON(body) == nil {
 		// With a JSON size of 0, the body is the only tensor of its model.
-		isTensor := inbound.route.name == routeInfer && r.Header.Get(proxy.JSONSizeHeader) == "0"
+		isTensor := inbound.route.name == routeInfer && heads.Get(r.Header, proxy.JSONSizeHeader) == "0"
 		if inbound.fields.Incomplete && inbound.isOneOfSeveral && !isTensor {
 			return errUnreadFields
 		}

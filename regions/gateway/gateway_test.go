@@ -42,7 +42,7 @@ func (n *recordingForwarder) Forward(w http.ResponseWriter, r *http.Request, req
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.paths = append(n.paths, r.Method+" "+r.URL.RequestURI())
-	n.reqs = append(n.reqs, req)
+	n.reqs = append(n.reqs, *req)
 	n.heads = append(n.heads, r.Header.Clone())
 	_, _ = io.WriteString(w, "forwarded")
 }

@@ -36,7 +36,7 @@ type grpcEchoer struct{ echo }
 
 func (s *grpcEchoer) Forward(w http.ResponseWriter, r *http.Request, req *core.Query) {
 	s.mu.Lock()
-	s.reqs = append(s.reqs, req)
+	s.reqs = append(s.reqs, *req)
 	s.mu.Unlock()
 	h := w.Header()
 	h.Set("Content-Type", "application/grpc")

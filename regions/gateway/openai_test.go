@@ -31,7 +31,7 @@ type echo struct {
 
 func (e *echo) Forward(w http.ResponseWriter, r *http.Request, req *core.Query) {
 	e.mu.Lock()
-	e.reqs = append(e.reqs, req)
+	e.reqs = append(e.reqs, *req)
 	e.mu.Unlock()
 	body, err := io.ReadAll(r.Body)
 	if err != nil {

@@ -61,7 +61,7 @@ func (e *engines) setRoutes(routes ...names.Route) {
 
 func (e *engines) Forward(w http.ResponseWriter, r *http.Request, req *core.Query) {
 	body, _ := io.ReadAll(r.Body)
-	e.reqs, e.last = append(e.reqs, req), r.URL.Path+" "+string(body)
+	e.reqs, e.last = append(e.reqs, *req), r.URL.Path+" "+string(body)
 	e.lastOrigin = r.Header.Get("Origin")
 	w.Header().Set("Access-Control-Allow-Origin", "*")
 	if reason := e.refuse[req.Model]; reason != "" {

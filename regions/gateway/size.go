@@ -20,6 +20,7 @@ func (inbound *requestState) measureText(body *client.Body) {
 	var hasher *prompthash.Hasher
 	if inbound.needsHashes && inbound.rec.Shape.Prompts <= 1 {
 		hasher = new(prompthash.Hasher)
+		hasher.Expect(int(body.Length()))
 		text.To = hasher
 	}
 	inbound.fields.WriteText(&text, body, fields.Context)

@@ -14,6 +14,9 @@ import (
 )
 
 // relay sends a response to the client. It aborts one whose body fails, or whose events end in an error.
+//
+// Keep its frame and those of its callers small. While all frames of a waiting stream take less than 3.2 kB, the runtime
+// shrinks its stack from 16 to 8 kB.
 func (x *exchange) relay(res *http.Response) {
 	defer res.Body.Close()
 	announced := 0
@@ -44,6 +47,14 @@ func (x *exchange) relay(res *http.Response) {
 	}
 	if len(res.Trailer) > 0 && !unaryCall && !streams {
 		_ = x.w.FlushError() // makes an HTTP/1.1 response chunked; the Writer records any error
+	}
+	x.writeTrailers(res, announced)
+}
+
+// writeTrailers sets the trailers of res, of which the head has announced some number.
+func (x *exchange) writeTrailers(res *http.Response, announced int) {
+	if len(res.Trailer) == 0 {
+		return
 	}
 	h := x.w.Header()
 	prefix := ""

@@ -202,7 +202,7 @@ func (a *attempt) describeInfer(h http.Header) {
 	if !a.x.infersText() {
 		return
 	}
-	h.Set("Accept-Encoding", "identity")
+	h["Accept-Encoding"] = []string{"identity"}
 	if b, ok := a.sent.(*countingBody); ok {
 		updateJSONSize(h, b.jsonSize)
 	}

@@ -105,3 +105,13 @@ func FuzzReadRecords(f *testing.F) {
 		}
 	})
 }
+
+func TestRowsHaveTheirOwnDayInUTC(t *testing.T) {
+	midnight := time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC).In(time.FixedZone("", -8*3600))
+	for _, after := range []time.Duration{-1, 0, 24*time.Hour - 1, 24 * time.Hour, -1, 12 * time.Hour} {
+		r := Record{Time: midnight.Add(after), Pod: "pod"}
+		if row, _ := r.Row(); row.Day != r.Time.UTC().Format(time.DateOnly) {
+			t.Errorf("a record of %v has the day %s", r.Time, row.Day)
+		}
+	}
+}

@@ -66,7 +66,7 @@ func (b *responseBody) release(complete bool) {
 	if b.released.Swap(true) {
 		return
 	}
-	if c := b.conn; b.stop() && complete && b.reusable && c.in.buffer == nil && c.sent.Load() {
+	if c := b.conn; b.stop() && complete && b.reusable && c.in.buffer == nil && c.isSent() {
 		c.transport.put(c)
 	} else {
 		c.abort()

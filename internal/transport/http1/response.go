@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/net/http/httpguts"
+
+	"github.com/rhumb-lb/rhumb/internal/transport/heads"
 )
 
 const (
@@ -73,7 +75,7 @@ func (w *response) WriteHeader(status int) {
 	for name, values := range w.header {
 		switch name {
 		case "Content-Length":
-			if n, err := strconv.ParseUint(w.header.Get(name), 10, 63); err == nil {
+			if n, err := strconv.ParseUint(heads.Get(w.header, name), 10, 63); err == nil {
 				length = int64(n)
 			}
 			continue

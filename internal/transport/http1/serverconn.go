@@ -60,15 +60,9 @@ func (c *serverConn) serve() {
 	c.setState(http.StateNew)
 	headBy := deadline(s.ReadHeaderTimeout) // only the first request's time runs from before its first byte
 	for until := headBy; c.await(until); until, headBy = deadline(s.IdleTimeout), (time.Time{}) {
-		head := c.in.head()
-		if !parseRequest(head, c.request) {
-			if strings.HasPrefix(head, "PRI * HTTP/2.0") {
-				sock.Coalesce(c.conn)
-			}
-			c.fallback.pass(replay(c.conn, c.in, headBy))
+		if !c.readHead(headBy) {
 			return
 		}
-		c.in.discard(len(head))
 		c.setState(http.StateActive)
 		if !c.handle() {
 			break
@@ -99,7 +93,24 @@ func (c *serverConn) open() {
 	c.blank = *c.request
 }
 
-// clearRequest undoes what the parser and the handler have done to the request, and to the response's header.
+// readHead reads a head in the plain form. Otherwise it passes the connection to net/http, and returns false.
+func (c *serverConn) readHead(by time.Time) bool {
+	head := c.in.head()
+	if !parseRequest(head, c.request) {
+		if strings.HasPrefix(head, "PRI * HTTP/2.0") {
+			sock.Coalesce(c.conn)
+		}
+		c.fallback.pass(replay(c.conn, c.in, by))
+		return false
+	}
+	c.in.discard(len(head))
+	return true
+}
+
+// clearRequest undoes what the parser and the handler have done to the request, and to the response's header. Inlined, it
+// would enlarge the frame of serve.
+//
+//go:noinline
 func (c *serverConn) clearRequest() {
 	c.blank.Header, c.response.header = reuse(c.blank.Header), reuse(c.response.header)
 	*c.request, *c.blank.URL = c.blank, url.URL{}

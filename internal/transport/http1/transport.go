@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/http"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/transport/sock"
@@ -60,9 +59,9 @@ type clientConn struct {
 	conn      net.Conn
 	in        input
 	reused    bool
-	arrived   chan error  // receives the result of awaitByte
-	sent      atomic.Bool // the whole request has been written
-	abort     func()      // closes conn
+	arrived   chan error // receives the result of awaitByte
+	sent      chan bool  // receives whether the whole request was written
+	abort     func()     // closes conn
 
 	pooled    bool // guarded by the transport's mu
 	idleSince time.Time
@@ -81,7 +80,7 @@ func (t *Transport) Do(ctx context.Context, r *http.Request, o Options) (*http.R
 	}
 	stop := context.AfterFunc(ctx, c.abort)
 	o.Trace.GotConn(c.conn, c.reused)
-	if c.sent.Store(false); r.ContentLength <= smallBody {
+	if r.ContentLength <= smallBody {
 		c.send(r, o)
 	} else {
 		go c.send(r, o)
@@ -110,7 +109,7 @@ func (t *Transport) connect(ctx context.Context, addr string, o Options) (*clien
 	if err != nil {
 		return nil, err
 	}
-	c := &clientConn{transport: t, addr: addr, conn: conn, arrived: make(chan error, 1), abort: func() { _ = conn.Close() }}
+	c := &clientConn{transport: t, addr: addr, conn: conn, arrived: make(chan error, 1), sent: make(chan bool, 1), abort: func() { _ = conn.Close() }}
 	c.in.conn = sock.Direct(conn)
 	return c, nil
 }
@@ -144,7 +143,24 @@ func (c *clientConn) send(r *http.Request, o Options) {
 	w.Reset(nil)
 	writers.Put(w)
 	o.Trace.WroteRequest(err)
-	c.sent.Store(err == nil)
+	c.sent <- err == nil
+}
+
+// senderWait is how long a complete response waits for the goroutine that writes its request. A quick pod often responds
+// before that goroutine has returned from its last system call.
+const senderWait = 5 * time.Millisecond
+
+// isSent reports whether the whole request has been written. Call it at most once for each request.
+func (c *clientConn) isSent() bool {
+	if len(c.sent) > 0 {
+		return <-c.sent // without a timer
+	}
+	select {
+	case isWhole := <-c.sent:
+		return isWhole
+	case <-time.After(senderWait):
+		return false
+	}
 }
 
 func appendRequest(b []byte, r *http.Request, closes bool) []byte {

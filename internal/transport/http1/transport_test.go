@@ -88,7 +88,6 @@ func TestSecondResponse(t *testing.T) {
 			virtualtime.Test(t, func(t *testing.T) {
 				transport := newTransport(t, func(c net.Conn, r *http.Request) {
 					_, _ = io.Copy(io.Discard, r.Body)
-					<-time.After(time.Millisecond) // lets the goroutine that sent the body finish
 					_, _ = io.WriteString(c, reply)
 				})
 				do(t.Context(), transport, size, Options{})

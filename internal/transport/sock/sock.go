@@ -62,18 +62,16 @@ type conn struct {
 
 // direction is the state of reading or of writing.
 type direction struct {
-	op        string
-	coalesces bool                         // see Coalesce
-	try       func(fd uintptr) (done bool) // stored, because a method value allocates
-	apply     func(time.Time) error        // sets the runtime's deadline
+	op    string
+	hold  bool                         // the kernel may hold written bytes back until a push
+	try   func(fd uintptr) (done bool) // stored, because a method value allocates
+	apply func(time.Time) error        // sets the runtime's deadline
 
-	running   sync.Mutex // held during an operation; guards the following
-	p         []byte     // nil for a read into a pooled buffer
-	buffer    *Buffer
-	n         int
-	err       error
-	hold      bool          // the kernel may hold the written bytes back until a push
-	lastWrite time.Duration // see isInBurst
+	running sync.Mutex // held during an operation; guards p, buffer, n and err
+	p       []byte     // nil for a read into a pooled buffer
+	buffer  *Buffer
+	n       int
+	err     error
 
 	mu       sync.Mutex // guards the following
 	deadline time.Time
@@ -115,7 +113,6 @@ func (c *conn) Write(p []byte) (int, error) {
 	d := &c.out
 	d.running.Lock()
 	defer d.running.Unlock()
-	d.hold = d.coalesces && d.isInBurst() && len(p) <= maxHeld
 	err := d.begin(p)
 	for again := err == nil; again; again = d.end(err) {
 		err = c.raw.Write(d.try)
@@ -187,7 +184,7 @@ const maxHeld = 8 << 10
 
 func (d *direction) tryWrite(fd uintptr) bool {
 	for d.n < len(d.p) {
-		n, errno := send(fd, d.p[d.n:], d.hold)
+		n, errno := send(fd, d.p[d.n:], d.hold && len(d.p) <= maxHeld)
 		if errno != 0 && errno != syscall.EINTR {
 			return d.done(0, errno)
 		}

@@ -126,7 +126,7 @@ func TestConversationsCountUntilTheyEnd(t *testing.T) {
 	r.pass(15 * time.Second)
 	r.wantUsage(t, "after twice their pause", 0)
 	r.pass(remembered)
-	if n := len(r.a.turns) + len(r.b.byID) + len(r.a.byAnchor) + len(r.b.caches[0].placed.blocks); n > 0 {
+	if n := len(r.a.turns) + len(r.b.byID) + len(r.a.byAnchor) + r.b.caches[0].placed.blocks.used; n > 0 {
 		t.Errorf("%d entries are left", n)
 	}
 }

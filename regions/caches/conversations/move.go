@@ -108,7 +108,7 @@ func (l *Ledger) usedWith(now time.Time, t *Turn) int64 {
 // turns are not tied to one region, because together they may need the pods of several.
 func (l *Ledger) isShared(t *Turn) bool {
 	const few = 3 // not 1, because a coding agent also sends side requests that repeat its history
-	return l.here.blocks[t.anchor()].turns > few
+	return l.here.blocks.turns(t.anchor()) > few
 }
 
 // Move records that t has been sent to another region, given as to, for any reason. If t is long and its prompt is not

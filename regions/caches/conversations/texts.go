@@ -63,7 +63,7 @@ func (l *Ledger) Ask(now time.Time, req *core.Request, longest prefix.Match, evi
 		return text
 	}
 	if now.Sub(d.summed) >= sumEvery {
-		all, active := d.texts.Bytes(now, func(key uint64) bool { return l.here.blocks[uint32(key)].turns > 0 })
+		all, active := d.texts.Bytes(now, func(key uint64) bool { return l.here.blocks.turns(uint32(key)) > 0 })
 		d.bytes, d.summed = max(all, d.unseen)-active, now
 	}
 	text.Fill = (float64(l.here.tokens+l.newcomers.tokens) + d.bytes*tokensPerByte) / float64(l.size)

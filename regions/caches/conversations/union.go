@@ -5,11 +5,9 @@ import "github.com/rhumb-lb/rhumb/regions/caches/prefix"
 // union sums the cache memory that a set of turns takes. As in an engine's cache, text with which several turns begin
 // counts only once.
 type union struct {
-	blocks map[uint32]sharedBlock
+	blocks blockTable
 	tokens int64
 }
-
-type sharedBlock struct{ turns, tokens int32 }
 
 // tokensIn estimates the number of tokens in t's first n blocks. The tokens after the prompt's last whole block are spread
 // over all the blocks.
@@ -21,37 +19,24 @@ func (t *Turn) tokensIn(n int) int64 {
 }
 
 func (u *union) add(t *Turn) {
-	if u.blocks == nil {
-		u.blocks = map[uint32]sharedBlock{}
-	}
 	for i, hash := range t.blocks {
-		block := u.blocks[hash]
-		if block.turns == 0 {
+		if block := u.blocks.add(hash); block.turns == 1 {
 			block.tokens = int32(t.tokensIn(i+1) - t.tokensIn(i))
 			u.tokens += int64(block.tokens)
 		}
-		block.turns++
-		u.blocks[hash] = block
 	}
 }
 
 func (u *union) remove(t *Turn) {
 	for _, hash := range t.blocks {
-		block := u.blocks[hash]
-		block.turns--
-		if block.turns > 0 {
-			u.blocks[hash] = block
-			continue
-		}
-		u.tokens -= int64(block.tokens)
-		delete(u.blocks, hash)
+		u.tokens -= int64(u.blocks.remove(hash))
 	}
 }
 
 // with returns the tokens that the union would have if t were added. It does not change the union.
 func (u *union) with(t *Turn) int64 {
 	common := 0
-	for common < len(t.blocks) && u.blocks[t.blocks[common]].turns > 0 {
+	for common < len(t.blocks) && u.blocks.turns(t.blocks[common]) > 0 {
 		common++
 	}
 	return u.tokens + int64(t.Tokens) - t.tokensIn(common)

@@ -1,6 +1,10 @@
 package prefix
 
-import "github.com/cespare/xxhash/v2"
+import (
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+)
 
 const (
 	// firstBlock is the length of a prompt's first blocks in bytes: two KV cache blocks of 16
@@ -35,6 +39,12 @@ type Hasher struct {
 	blocks  []uint64
 }
 
+// Expect makes room for the blocks of a prompt of at most size bytes.
+func (h *Hasher) Expect(size int) {
+	n, _ := slices.BinarySearch(ends[1:], size+1)
+	h.blocks = slices.Grow(h.blocks, n)
+}
+
 // Write adds the next bytes of the prompt. It never fails.
 func (h *Hasher) Write(p []byte) (int, error) {
 	if h.written == 0 {
@@ -54,4 +64,9 @@ func (h *Hasher) Write(p []byte) (int, error) {
 
 // Blocks returns one hash per complete block. Each hash covers the prompt from its start to the end
 // of that block, so one equal hash means that two prompts are equal up to there.
-func (h *Hasher) Blocks() []uint64 { return h.blocks }
+func (h *Hasher) Blocks() []uint64 {
+	if len(h.blocks) == 0 {
+		return nil
+	}
+	return h.blocks
+}

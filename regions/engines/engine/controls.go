@@ -26,7 +26,7 @@ var sessionSuffixes = []string{"Session-Id", "-Routing-Key", "-Session-Affinity"
 // IsRouterControl reports whether a header would let a client choose its own priority, tenant, worker or model in some
 // router or engine. name must be in canonical form.
 func IsRouterControl(name string) bool {
-	return !NamesSession(name) && slices.ContainsFunc(controlPrefixes, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
+	return slices.ContainsFunc(controlPrefixes, func(prefix string) bool { return strings.HasPrefix(name, prefix) }) && !NamesSession(name)
 }
 
 // NamesSession reports whether a header names a conversation, whose requests a router keeps together, and for which an engine may

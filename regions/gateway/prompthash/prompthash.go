@@ -40,6 +40,9 @@ type Hasher struct {
 	started  int // bytes in start
 }
 
+// Expect is like [prefix.Hasher.Expect].
+func (h *Hasher) Expect(size int) { h.blocks.Expect(size) }
+
 // Blocks returns the hashes of the complete blocks, as [prefix.Hasher.Blocks] does.
 func (h *Hasher) Blocks() []uint64 { return h.blocks.Blocks() }
 

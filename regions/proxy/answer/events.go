@@ -141,7 +141,7 @@ func (e *Events) Repeat(p []byte) (out, rest []byte) {
 		if len(out) == 0 && n == len(p) && &event[0] == &p[0] && !e.hidesNull && !e.addsZeros {
 			return event, nil // one unchanged event needs no copy
 		}
-		if out, p = e.appendEvent(out, event), p[n:]; cap(out) <= maxSpare {
+		if out, p = e.appendEvent(roomForBurst(out, p), event), p[n:]; cap(out) <= maxSpare {
 			e.spare = out
 		}
 	}
@@ -150,6 +150,14 @@ func (e *Events) Repeat(p []byte) (out, rest []byte) {
 
 // maxSpare is the size of the largest output buffer that is kept for the next call of Hear.
 const maxSpare = 1 << 10
+
+// roomForBurst grows out once for the events in p, if they are too many for the spare buffer.
+func roomForBurst(out, p []byte) []byte {
+	if len(p) <= maxSpare {
+		return out
+	}
+	return slices.Grow(out, len(p))
+}
 
 // maxPreamble bounds the bytes that are held before the first output.
 const maxPreamble = 16 << 10
@@ -180,6 +188,7 @@ func (e *Events) holdPreamble(h Heard) Heard {
 // parse passes the complete events in p through the session, and adds the result to h.
 func (e *Events) parse(h Heard, p []byte) Heard {
 	e.split.Feed(p)
+	h.Out = roomForBurst(h.Out, p)
 	for h.Cut == nil && h.End == nil {
 		event, tooLong := e.split.Next()
 		if tooLong != nil {

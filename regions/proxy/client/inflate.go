@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/rhumb-lb/rhumb/internal/formats/peek"
+	"github.com/rhumb-lb/rhumb/internal/transport/heads"
 	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
 	"github.com/rhumb-lb/rhumb/internal/transport/spool"
 )
@@ -18,7 +19,7 @@ import (
 // grpc-encoding from h. The limits apply to each compressed message. The result
 // must be closed, which closes body.
 func Inflate(h http.Header, body io.ReadCloser, l Limits) io.ReadCloser {
-	encoding := h.Get(rpc.EncodingHeader)
+	encoding := heads.Get(h, rpc.EncodingHeader)
 	if encoding == "" || encoding == "identity" {
 		return body
 	}

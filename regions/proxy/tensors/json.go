@@ -134,11 +134,16 @@ func unquote(value []byte) []byte {
 
 // addData adds the elements of a tensor's data, which may be one value or nested lists.
 func (t tensor) addData(value []byte) {
-	if inner := bytes.Trim(value, "[] \t\r\n"); jsontext.SkipString(inner, 0) == len(inner) {
+	if inner := bytes.Trim(value, "[] \t\r\n"); isOneString(inner) {
 		t.addText(unquote(inner))
 		return
 	}
 	t.addDecoded(decode[any](value))
+}
+
+// isOneString reports whether the elements of a valid list are a single string without a quote in it.
+func isOneString(elements []byte) bool {
+	return len(elements) > 1 && elements[0] == '"' && bytes.IndexByte(elements[1:], '"') == len(elements)-2
 }
 
 func (t tensor) addDecoded(value any) {

@@ -72,7 +72,9 @@ func FuzzBodies(f *testing.F) {
 		if hidden, _ := (Counts{inputCount}).HideInInfer(body, jsonSize); len(hidden) > len(body) {
 			t.Errorf("got %q", hidden)
 		}
-		if len(unpack("BYTES", body)) > len(body)/4 {
+		var v Values
+		tensor{&v, outputID}.addRaw("BYTES", body)
+		if v.tensors[outputID].elements > len(body)/4 {
 			t.Error("an element has no length")
 		}
 	})

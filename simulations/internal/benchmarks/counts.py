@@ -22,7 +22,7 @@ def parse_events(output: str) -> dict[str, float]:
 
 @contextlib.contextmanager
 def counting(pid: int, admin: str | None) -> Iterator[dict[str, float]]:
-    """Yields a dictionary that has the counts once the with statement has ended. admin is the URL of Rhumb's admin API."""
+    """Yields a dictionary that gets the counts when the with statement ends. admin is the URL of Rhumb's admin API."""
 
     def allocated() -> dict[str, float]:
         return {name: sum_metric(admin, metric) for name, metric in GO_METRICS.items()} if admin else {}
@@ -32,7 +32,9 @@ def counting(pid: int, admin: str | None) -> Iterator[dict[str, float]]:
     # perf counts for as long as cat runs, so the echo shows that it has begun.
     command = [program("perf"), "stat", "-x,", "-e", ",".join(EVENTS.values()), "-p", str(pid), "--", "cat"]
     pipe = subprocess.PIPE
-    with subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=pipe, text=True, env=os.environ | {"LC_ALL": "C"}) as perf:
+    with subprocess.Popen(
+        command, stdin=pipe, stdout=pipe, stderr=pipe, text=True, env=os.environ | {"LC_ALL": "C"}
+    ) as perf:
         assert perf.stdin and perf.stdout
         with contextlib.suppress(BrokenPipeError):
             print(file=perf.stdin, flush=True)

@@ -3,28 +3,28 @@
 import argparse
 import math
 import os
-import re
 import resource
 import statistics
-import subprocess
 import sys
 import time
 from collections import defaultdict
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
 from benchmarks import counts
 from benchmarks.arguments import positive
 from benchmarks.intervals import LEGEND, paired
-from benchmarks.proxies import PROXIES, Layout, Proxy, deployed_proxies, wait_for_port
-from benchmarks.shapes import Shape, deployed_shapes, plain_shapes
-from harness.fleet import ADMIN_PORT, GRPC_PORT, HTTP_PORT, OPENAI_PORT, POD_PORT, ROOT, Failure, Fleet, http_url, open_fleet
-from harness.launch import make_certificate, program
+from benchmarks.loads import Target, count, cpu_micros, latencies, send_load, token_delays
+from benchmarks.proxies import PROXIES, Layout, Proxy, deployed_proxies, start_rhumb, wait_for_port
+from benchmarks.shapes import DELAYS, Delay, Shape, deployed_shapes, plain_shapes
+from harness.fleet import ADMIN_PORT, GRPC_PORT, OPENAI_PORT, POD_PORT, ROOT, Fleet, http_url, open_fleet
+from harness.launch import make_certificate
 
 REFERENCE = "nginx"
 MEMORY = "Peak memory"
+PERCENTILES = (50, 99)  # of the delays of tokens
 PREVIOUS = "-previous"  # ends the name of a build of Rhumb that is the one of --previous
 
 
@@ -36,69 +36,7 @@ class Comparison:
     proxies: dict[str, Proxy]
     shapes: dict[str, Shape]
     deployed: bool = False
-
-
-@dataclass(frozen=True)
-class Target:
-    """A running proxy, or a pod."""
-
-    fleet: Fleet
-    origin: str  # its URL without the port
-    proxy: Proxy
-    key: str
-    pid: int = 0
-    admin: str | None = None  # the URL of Rhumb's admin API
-    port: int = HTTP_PORT
-
-    def takes(self, shape: Shape) -> bool:
-        # A proxy that is far slower than the others cannot keep up with the tokens.
-        return not self.proxy.chat_only or (shape.path.startswith("/v1/") and not (self.proxy.slowness > 1 and shape.tokens))
-
-
-def send(to: Target, shape: Shape, requests: int, *flags: str) -> None:
-    """Sends requests with h2load, and fails unless every one gets a whole response."""
-    folder, url = to.fleet.folder, f"{to.origin}:{to.proxy.grpc_port if shape.grpc else to.port}{shape.path}"
-    (folder / "request").write_bytes(shape.body)
-    protocol = ["-H", "content-type: application/json"]
-    if shape.grpc:
-        protocol = ["-H", "content-type: application/grpc", "-H", "te: trailers"]
-    if not shape.http2_streams:
-        protocol.append("--h1")
-    command = [program("h2load"), *protocol, "-H", f"authorization: Bearer {to.key}", "-d", "request", *flags]
-    output = subprocess.run(
-        [*command, "-n", str(requests), url], cwd=folder, capture_output=True, text=True, check=False
-    ).stdout
-    received = re.search(r"\((\d+)\) data", output)
-    if f" {requests} 2xx" not in output or not received or int(received[1]) < requests * shape.least_bytes:
-        raise Failure(f"not every request to {url} got a whole response:\n{output[-700:]}")
-    if shape.http2_streams and "Application protocol: h2" not in output:
-        raise Failure(f"{url} did not use HTTP/2:\n{output[:700]}")
-
-
-def send_load(to: Target, shape: Shape) -> int:
-    """Sends a shape's load once, and returns the number of requests, or of tokens if those are measured."""
-    flags = ["-c", str(shape.connections), "-m", str(max(1, shape.http2_streams))]
-    if shape.connection_rate:
-        flags += ["--rate", str(shape.connection_rate), "--rate-period", "100ms"]
-    requests = max(shape.connections, shape.requests // to.proxy.slowness)
-    send(to, shape, requests, *flags)
-    return requests * max(1, shape.tokens)
-
-
-def cpu_micros(to: Target, shape: Shape) -> float:
-    """Returns the process's CPU time per request, or per token of a stream."""
-    clock = ~to.pid << 3 | 2  # Linux's clock for the CPU time of a process
-    before = time.clock_gettime(clock)
-    units = send_load(to, shape)
-    return (time.clock_gettime(clock) - before) * 1e6 / units
-
-
-def latencies(to: Target, shape: Shape) -> list[int]:
-    """Returns the microseconds that requests take when they are sent one at a time."""
-    log = to.fleet.folder / "latencies"
-    log.unlink(missing_ok=True)
-    send(to, shape, min(500, shape.requests) // to.proxy.slowness or 1, "--log-file", str(log))
-    return [int(line.split()[2]) for line in log.read_text().splitlines()]
+    delays: dict[str, Delay] = field(default_factory=dict)
 
 
 class Results:
@@ -138,12 +76,6 @@ def measure(targets: dict[str, Target], label: str, shape: Shape, results: Resul
             results.latencies[name, label] += latencies(targets[name], shape)
 
 
-def count(to: Target, shape: Shape) -> dict[str, float]:
-    with counts.counting(to.pid, to.admin) as totals:
-        units = send_load(to, shape)
-    return {name: total / units for name, total in totals.items()}
-
-
 def run(layout: Layout, comparison: Comparison, rounds: int, with_counts: bool) -> Results:
     results, names, fleet = Results(), list(comparison.proxies), layout.fleet
     pod = Target(fleet, f"http://{layout.pods[0]}", replace(PROXIES[REFERENCE], grpc_port=GRPC_PORT), "", port=POD_PORT)
@@ -151,7 +83,9 @@ def run(layout: Layout, comparison: Comparison, rounds: int, with_counts: bool) 
         print(f"{comparison.title}: round {number + 1} of {rounds}", file=sys.stderr)
         first, others = number % len(names), set(fleet.processes)
         targets = {
-            name: start(name, comparison.proxies[name], replace(layout, name=name, host=fleet.host(1, 1 + names.index(name))))
+            name: start(
+                name, comparison.proxies[name], replace(layout, name=name, host=fleet.host(1, 1 + names.index(name)))
+            )
             for name in names[first:] + names[:first]
         }
         time.sleep(1)  # lets the proxies finish starting
@@ -160,6 +94,10 @@ def run(layout: Layout, comparison: Comparison, rounds: int, with_counts: bool) 
             if shape.timed:
                 results.latencies["direct", label] += latencies(pod, shape)
         for name, target in targets.items():
+            for label, load in comparison.delays.items():
+                percentiles = statistics.quantiles(token_delays(target, load), n=100)
+                for p in PERCENTILES:
+                    results.costs[name, f"{label} p{p}"].append(percentiles[p - 1])
             peak_kb = Path(f"/proc/{target.pid}/status").read_text().partition("VmHWM:")[2].split()[0]
             results.costs[name, MEMORY].append(int(peak_kb) / 1024)
             for label, shape in comparison.shapes.items():
@@ -202,16 +140,23 @@ def rival_pairs(names: Sequence[str]) -> list[tuple[str, str]]:
 def report(results: Results, comparison: Comparison) -> None:
     names, shapes = comparison.proxies, comparison.shapes
     print(f"{comparison.title}.")
-    print(f"Median CPU µs per token or request, and MiB. After the colon is the ratio to {REFERENCE}. {LEGEND}")
-    labels = [*shapes, MEMORY]
+    print("Median CPU µs per token or request, µs of delay, and MiB.")
+    print(f"After the colon is the ratio to {REFERENCE}. {LEGEND}")
+    labels = [*shapes, *(f"{label} p{p}" for label in comparison.delays for p in PERCENTILES), MEMORY]
     print_table(["Proxy", *labels], [[name, *(cost_cell(results, name, label) for label in labels)] for name in names])
     if pairs := rival_pairs(list(names)):
         print("Rhumb's ratio to its previous build and to other LLM routers:")
-        rows = [[name, other, *(cost_cell(results, name, label, other).partition(": ")[2] or "–" for label in labels)] for name, other in pairs]
+        rows = [
+            [name, other, *(cost_cell(results, name, label, other).partition(": ")[2] or "–" for label in labels)]
+            for name, other in pairs
+        ]
         print_table(["Proxy", "Ratio to", *labels], rows)
     if results.counts:
         print("Counts per token or request, from one load:")
-        rows = [[*key, *(f"{own[name]:.2f}" if name in own else "–" for name in counts.NAMES)] for key, own in results.counts.items()]
+        rows = [
+            [*key, *(f"{own[name]:.2f}" if name in own else "–" for name in counts.NAMES)]
+            for key, own in results.counts.items()
+        ]
         print_table(["Proxy", "Shape", *counts.NAMES], rows)
     if labels := [label for label, shape in shapes.items() if shape.timed]:
         print("Added latency in µs at p50 / p99, with one request at a time:")
@@ -235,7 +180,7 @@ def prepare(fleet: Fleet, options: argparse.Namespace) -> Layout:
 
 def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.ArgumentDefaultsHelpFormatter)
-    add, shapes = parser.add_argument, [*plain_shapes(1, 1, 2), *deployed_shapes()]
+    add, shapes = parser.add_argument, [*plain_shapes(1, 1, 2), *deployed_shapes(), *DELAYS]
     add("--rhumb", type=Path, default=ROOT / "bin/rhumb", help="the binary to run")
     add("--previous", type=Path, help=f"another binary, which is measured under names that end in {PREVIOUS}")
     add("--pod", type=Path, default=ROOT / "bin/instantpod", help="the binary of the mock pods")
@@ -264,17 +209,19 @@ def select(options: argparse.Namespace) -> list[Comparison]:
     plain = {name: proxy for name, proxy in PROXIES.items() if not (options.tls and proxy.chat_only)}
     if options.previous:
         binaries["rhumb" + PREVIOUS] = options.previous
-        for name in ("rhumb", "rhumb-all-features"):
-            plain[name + PREVIOUS] = replace(plain[name], start=partial(plain[name].start, binary=options.previous.resolve()))
+        for name, features in (("rhumb", False), ("rhumb-all-features", True)):
+            previous = partial(start_rhumb, features, binary=options.previous.resolve())
+            plain[name + PREVIOUS] = replace(plain[name], start=previous)
     selected = []
     for whole in (
         Comparison("Forwarding only", plain, plain_shapes(options.streams, options.token_rate, options.prompt_kb)),
-        Comparison("As deployed", deployed_proxies(binaries), deployed_shapes(), deployed=True),
+        Comparison("As deployed", deployed_proxies(binaries), deployed_shapes(), deployed=True, delays=DELAYS),
     ):
         proxies = {name: proxy for name, proxy in whole.proxies.items() if name in names}
         shapes = {label: shape for label, shape in whole.shapes.items() if label in options.shapes}
-        if proxies and shapes:
-            selected.append(replace(whole, proxies=proxies, shapes=shapes))
+        delays = {label: load for label, load in whole.delays.items() if label in options.shapes}
+        if proxies and (shapes or delays):
+            selected.append(replace(whole, proxies=proxies, shapes=shapes, delays=delays))
     return selected
 
 

@@ -35,6 +35,18 @@ class Shape:
         return self.path.startswith("/inference.")
 
 
+@dataclass(frozen=True)
+class Delay:
+    """A load under which the time of a token from the pod to the client is measured."""
+
+    streams: int
+    tokens: int  # of each stream
+    interval_ms: int
+
+
+DELAYS = {"token-delay-idle": Delay(1, 400, 5), "token-delay-busy": Delay(1000, 30, 100)}
+
+
 def encode(value: object) -> bytes:
     return json.dumps(value, separators=(",", ":")).encode()
 

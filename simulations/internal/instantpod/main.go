@@ -1,7 +1,8 @@
 // Command instantpod serves Triton's and OpenAI's inference routes with fixed responses, so that a
 // benchmark sees only the cost of the proxy in front of it. Its arguments are the addresses to listen on.
 //
-// A request for a stream sets its length and pace in its text, as in "Send 100 tokens, 25 ms apart".
+// A request for a stream sets its length and pace in its text, as in "Send 100 tokens, 25 ms apart". After ", with their
+// times", each token is "@" and the time at which it is sent, in microseconds since 1970.
 package main
 
 import (
@@ -97,7 +98,12 @@ func paceOf(body []byte) (tokens int, interval time.Duration) {
 func stream(w http.ResponseWriter, body []byte, event string) {
 	tokens, interval := paceOf(body)
 	w.Header().Set("Content-Type", "text/event-stream")
+	before, after, _ := strings.Cut(event, " word")
+	isStamped := bytes.Contains(body[:min(len(body), paceWindow)], []byte("ms apart, with their times"))
 	for range tokens - 1 {
+		if isStamped {
+			event = before + "@" + strconv.FormatInt(time.Now().UnixMicro(), 10) + after
+		}
 		_, _ = io.WriteString(w, event)
 		_ = http.NewResponseController(w).Flush()
 		time.Sleep(interval)
