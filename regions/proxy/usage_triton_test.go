@@ -146,3 +146,19 @@ func TestCountThatMayIncludeAnEchoIsAnEstimate(t *testing.T) {
 		g.want(usage.Served, want)
 	}
 }
+
+func TestInferResponseIsCountedOnceAtAnySize(t *testing.T) {
+	t.Parallel()
+	for _, tensor := range []string{"text_output", "other"} {
+		for _, tokens := range []int{10, 1 << 19} { // the second is too long to keep
+			response := `{"outputs":[{"name":"` + tensor + `","data":["` + strings.Repeat(" sea", tokens) + `"]}]}`
+			g := newRecordingRig(t, "", ensemble{omitsPrompt: true}.configure, startPod(t, respondWith(response)))
+			if _, got, err := g.post("/v2/models/llama/infer", `{"inputs":[{"name":"text_input","data":["hi"]}]}`); got != response {
+				t.Fatalf("the client got %.100q, %v", got, err)
+			}
+			if got := g.next(); got.Output != int64(tokens) {
+				t.Errorf("%s: billed %+v, want %d output tokens", tensor, got.Tokens, tokens)
+			}
+		}
+	}
+}
