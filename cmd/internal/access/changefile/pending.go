@@ -37,6 +37,16 @@ func (m marker) String() string { return fmt.Sprintf("%d-%s-%s", m.count, m.kind
 
 func (f File) listMarkers() ([]string, error) { return keysfile.Pending(f.Path()) }
 
+// HasPending returns [Contents.Pending], or false if the store cannot be read. It decodes the file only if there are markers.
+func (f File) HasPending() bool {
+	own, _ := f.listMarkers()
+	if earlier, _ := keysfile.Pending(f.Keys); len(own)+len(earlier) == 0 {
+		return false
+	}
+	c, err := f.Read()
+	return err == nil && c.Pending
+}
+
 func (f File) removeMarkers(names []string) {
 	for _, name := range names {
 		_ = os.Remove(keysfile.PendingPrefix(f.Path()) + name) // see marker

@@ -19,6 +19,8 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/klauspost/compress/flate"
+
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 )
 
@@ -61,6 +63,7 @@ func (f Files) Write(w io.Writer) error { return f.write(w, &origin{}) }
 
 func (f Files) write(w io.Writer, from *origin) error {
 	out := zip.NewWriter(w)
+	out.RegisterCompressor(zip.Deflate, newCompressor())
 	entry, err := out.Create(originName)
 	if err == nil {
 		err = json.NewEncoder(entry).Encode(from)
@@ -74,6 +77,16 @@ func (f Files) write(w io.Writer, from *origin) error {
 		}
 	}
 	return errors.Join(out.SetComment(format), out.Close())
+}
+
+// newCompressor returns a compressor for one file at a time. Unlike the standard library's, it passes quickly over data that is
+// compressed already, such as usage totals.
+func newCompressor() zip.Compressor {
+	deflate, _ := flate.NewWriter(nil, flate.DefaultCompression) // the level is valid
+	return func(w io.Writer) (io.WriteCloser, error) {
+		deflate.Reset(w)
+		return deflate, nil
+	}
 }
 
 func add(out *zip.Writer, name, path string) error {

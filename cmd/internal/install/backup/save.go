@@ -82,7 +82,7 @@ func writeBackup(w io.Writer, from *home.Installation, file string) (Saved, erro
 // settle saves the withdrawals that a lone gateway's file lacks, or warns of them.
 func settle(from *home.Installation) (warnings []string) {
 	store := from.Store()
-	if contents, err := store.Read(); from.Kind == home.Fleet || err != nil || !contents.Pending { // Check has reported the error
+	if from.Kind == home.Fleet || !store.HasPending() {
 		return nil
 	}
 	if _, err := store.Settle(time.Now()); err != nil {
