@@ -89,15 +89,19 @@ func (l *Ledgers) countUnlimited(now time.Time, a budget.Account, tokens int64) 
 
 // Used returns the state of the limits that an account has, without its requests in progress.
 func (l *Ledgers) Used(now time.Time, a Account) []usage.Limit {
-	return onlySet(slices.Concat(l.usedShortly(now, a), l.usedMonthly(now, a)))
+	return append(onlySet(l.usedShortly(now, a)), l.UsedThisMonth(now, a)...)
 }
 
 // UsedThisMonth is like [Ledgers.Used] for the monthly limits alone.
 func (l *Ledgers) UsedThisMonth(now time.Time, a Account) []usage.Limit {
-	if !a.IsMonthly() {
-		return nil
+	var set []usage.Limit
+	if a.Limits.TokensPerMonth > 0 {
+		set = append(set, l.tokensThisMonth(now, a))
 	}
-	return onlySet(l.usedMonthly(now, a))
+	if a.Limits.Budget > 0 {
+		set = append(set, l.costThisMonth(now, a))
+	}
+	return set
 }
 
 // Counted is like [Ledgers.Used], but includes the day and month of a key or team that has no limit on them.
@@ -107,7 +111,7 @@ func (l *Ledgers) Counted(now time.Time, a Account) []usage.Limit {
 	}
 	short := l.usedShortly(now, a)
 	day := short[len(short)-1]
-	return slices.Concat(onlySet(short[:len(short)-1]), []usage.Limit{day}, l.usedMonthly(now, a))
+	return slices.Concat(onlySet(short[:len(short)-1]), []usage.Limit{day, l.tokensThisMonth(now, a), l.costThisMonth(now, a)})
 }
 
 func (l *Ledgers) usedShortly(now time.Time, a Account) []usage.Limit {
@@ -120,13 +124,14 @@ func (l *Ledgers) usedShortly(now time.Time, a Account) []usage.Limit {
 	}
 }
 
-func (l *Ledgers) usedMonthly(now time.Time, a Account) []usage.Limit {
+func (l *Ledgers) tokensThisMonth(now time.Time, a Account) usage.Limit {
 	tokens, _ := monthlyLimit{a, budget.MonthTokens}.balance(l.Months, now)
+	return usage.Limit{Name: "tokens_per_month", Used: tokens / budget.PartsPerToken, Limit: a.Limits.TokensPerMonth}
+}
+
+func (l *Ledgers) costThisMonth(now time.Time, a Account) usage.Limit {
 	cost, _ := monthlyLimit{a, budget.MonthCost}.balance(l.Months, now)
-	return []usage.Limit{
-		{Name: "tokens_per_month", Used: tokens / budget.PartsPerToken, Limit: a.Limits.TokensPerMonth},
-		{Name: "budget", Used: cost, Limit: int64(a.Limits.Budget)},
-	}
+	return usage.Limit{Name: "budget", Used: cost, Limit: int64(a.Limits.Budget)}
 }
 
 func onlySet(limits []usage.Limit) []usage.Limit {

@@ -52,3 +52,14 @@ func TestRequestThatIsEndingCountsAsSpentOrReserved(t *testing.T) {
 		ending.Wait()
 	}
 }
+
+// Each scrape of the metrics reads the monthly limits of all keys.
+func BenchmarkUsedThisMonth(b *testing.B) {
+	now := time.Date(2025, time.January, 2, 0, 0, 0, 0, time.UTC)
+	l, key := Ledgers{Months: quota.NewMonthly("eu/a", 1, now)}, Account{Name: "alice", Limits: quota.Limits{TokensPerMonth: 100}}
+	l.Bill(now, Payer{Key: key}, &usage.Record{Time: now, Tokens: usage.Tokens{Output: 10}})
+	b.ReportAllocs()
+	for b.Loop() {
+		l.UsedThisMonth(now, key)
+	}
+}
