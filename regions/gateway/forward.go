@@ -44,6 +44,14 @@ type itinerary struct {
 	target    names.Target // the route's target, also while the request is with the fallback
 	movesLeft int          // how many more times the request may go to another target
 	next      choice       // where it goes if the present leg fails; route is nil if that is undecided
+	fixed     fixedTarget  // spares a waiting request the same choice at every recall
+}
+
+// fixedTarget is the only target that a request has under a policy and its names, whatever the state of the pods.
+type fixedTarget struct {
+	policy *accessPolicy
+	names  *names.Table
+	target names.Target
 }
 
 // maxMoves bounds how often a request changes its target, since each has its own queue timeout.
@@ -224,7 +232,15 @@ func (it *itinerary) mayMoveAfter(h http.Header, status int, reason string) bool
 func (it *itinerary) findNext() bool {
 	g := it.g
 	inbound := it.inbound
+	policy := g.policy.Load()
+	present := fixedTarget{policy, g.namesUnder(policy), it.target}
+	if it.fixed == present {
+		return false
+	}
 	c, ok := g.chooseAgain(inbound, it.target)
+	if c.route != nil && len(c.route.Targets) == 1 && c.target.Same(it.target) {
+		it.fixed = present
+	}
 	if !ok || it.stream.used.Load() {
 		return false
 	}

@@ -85,6 +85,7 @@ type Proxy struct {
 	podErrors poderrors.Pods
 	killers   *killers
 	inFlight  inFlight
+	recalls   recalls
 	evicting  sync.Mutex // held while running attempts are reviewed, and while one changes its exchange
 	reviewed  time.Time  // when MoveStalled last ran; guarded by evicting
 	// These fields belong to MoveLeaving: since when requests prefer other regions, and when each draining pod was first seen.

@@ -3,6 +3,7 @@ package proxy
 import (
 	"context"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -19,10 +20,56 @@ type recall struct {
 	isWanted func() bool
 	cancel   func() // ends the exchange's context
 
+	index int // in recalls.all, whose lock guards it
+
 	mu    sync.Mutex
-	timer *time.Timer // nil once stopped
 	waits func() bool // reports whether the request is still waiting; nil if it is not
 	done  bool
+}
+
+// recalls polls all requests that can be recalled. They share a timer, because firing one costs more than the poll.
+type recalls struct {
+	mu        sync.Mutex
+	all       []*recall
+	isPolling bool
+
+	polled []*recall // belongs to poll
+}
+
+func (r *recalls) add(c *recall) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	c.index, r.all = len(r.all), append(r.all, c)
+	if !r.isPolling {
+		r.isPolling = true
+		time.AfterFunc(recallEvery, r.poll)
+	}
+}
+
+// remove ends the polls of c, and waits for one that is running.
+func (r *recalls) remove(c *recall) {
+	c.watch(nil)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	last := len(r.all) - 1
+	r.all[c.index], r.all[last].index = r.all[last], c.index
+	r.all = slices.Delete(r.all, last, last+1)
+}
+
+// poll polls each request, and repeats while there are any.
+func (r *recalls) poll() {
+	r.mu.Lock()
+	r.polled = append(r.polled[:0], r.all...)
+	r.mu.Unlock()
+	for _, c := range r.polled {
+		c.poll()
+	}
+	clear(r.polled)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.isPolling = len(r.all) > 0; r.isPolling {
+		time.AfterFunc(recallEvery, r.poll)
+	}
 }
 
 // roundTripOrRecall is like roundTrip, but fails with "no-pod" if the caller recalls the request.
@@ -33,10 +80,8 @@ func (x *exchange) roundTripOrRecall() (*http.Response, error) {
 	c := &recall{isWanted: x.account.Recall}
 	x.recall = c
 	x.ctx, c.cancel = context.WithCancel(x.ctx) // otherwise ends with the client's request
-	c.mu.Lock()
-	c.timer = time.AfterFunc(recallEvery, c.poll)
-	c.mu.Unlock()
-	defer c.stop()
+	x.proxy.recalls.add(c)
+	defer x.proxy.recalls.remove(c)
 	res, err := x.roundTrip()
 	if !c.watch(nil) {
 		return res, err
@@ -69,19 +114,8 @@ func (c *recall) watch(waits func() bool) (recalled bool) {
 func (c *recall) poll() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	switch {
-	case c.timer == nil:
-	case c.waits != nil && c.waits() && c.isWanted():
+	if !c.done && c.waits != nil && c.waits() && c.isWanted() {
 		c.done = true
 		c.cancel()
-	default:
-		c.timer.Reset(recallEvery)
 	}
-}
-
-func (c *recall) stop() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.timer.Stop()
-	c.timer = nil
 }
