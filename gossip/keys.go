@@ -12,6 +12,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/ring"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 )
 
@@ -91,7 +92,7 @@ func (n *Node) keyLoop(ctx context.Context, packets *memberlist.Keyring) {
 		return
 	}
 	t := &keyManager{Node: n}
-	tick := time.NewTicker(keyCheckInterval)
+	tick := wakeup.NewTicker(keyCheckInterval)
 	defer tick.Stop()
 	for {
 		now := n.now()

@@ -11,6 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 )
 
 // leaveKey is the key of the RECORD that announces a graceful leave.
@@ -66,9 +67,9 @@ func (n *Node) newReceiver() *receiver {
 }
 
 func (i *receiver) run(ctx context.Context) {
-	prune := time.NewTicker(pruneEvery)
+	prune := wakeup.NewTicker(pruneEvery)
 	defer prune.Stop()
-	repair := time.NewTicker(repairInterval)
+	repair := wakeup.NewTicker(repairInterval)
 	defer repair.Stop()
 	lastSweep := i.now()
 	for {

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strconv"
 	"sync/atomic"
-	"time"
 
 	"github.com/hashicorp/memberlist"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 )
 
 // This file carries the messages of Options.Ledger and Options.Months. They are signed like records, but have their own
@@ -58,7 +58,7 @@ func (n *Node) usageLoop(ctx context.Context) {
 	if n.opts.Ledger == nil && n.opts.Months == nil {
 		return
 	}
-	tick := time.NewTicker(quota.Tick)
+	tick := wakeup.NewTicker(quota.Tick)
 	defer tick.Stop()
 	logged := map[string]bool{}
 	for {

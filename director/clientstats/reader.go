@@ -13,6 +13,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director/internal/polling"
 	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/internal/status/clients"
 )
 
@@ -75,7 +76,7 @@ func (r *Reader) Recall(m Memory) {
 
 // Run polls all agents until ctx is canceled.
 func (r *Reader) Run(ctx context.Context) error {
-	tick := time.NewTicker(r.every)
+	tick := wakeup.NewTicker(r.every)
 	defer tick.Stop()
 	defer r.conns.Keep()
 	for {

@@ -126,7 +126,7 @@ func (j *Journal) Told(d Decision) {
 // returns nil.
 func (j *Journal) Run(ctx context.Context) error {
 	for running := true; running; {
-		running = wakeup.Sleep(ctx, writeEvery)
+		running = wakeup.Rest(ctx, writeEvery)
 		j.flush()
 	}
 	if err := j.disk.Do(j.close); err != nil {

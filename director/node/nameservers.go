@@ -145,7 +145,7 @@ func (n *Node) followNameServers(ctx context.Context) error {
 		if err := n.updateNameServers(); err != nil {
 			n.log.Error("failed to follow a name server that has moved or is retired; correct zone.ns", "error", err)
 		}
-		if !wakeup.Sleep(ctx, nameServerPoll) {
+		if !wakeup.Rest(ctx, nameServerPoll) {
 			return nil
 		}
 	}

@@ -18,7 +18,7 @@ const (
 // saveLoop writes the state periodically, after urgent changes and on shutdown. It writes nothing before the first sync
 // with the fleet, because until then it would overwrite the saved state with a less complete one.
 func (n *Node) saveLoop(ctx context.Context) error {
-	tick := time.NewTicker(saveEvery)
+	tick := wakeup.NewTicker(saveEvery)
 	defer tick.Stop()
 	keep := func() {
 		if n.loop.state.Load().synced {

@@ -21,6 +21,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 )
 
 // settings is the planning loop's immutable configuration.
@@ -100,7 +101,7 @@ type planLoop struct {
 // run steps the controller every [controller.JudgeEvery] and on each probe or status notification, until ctx is
 // canceled.
 func (l *planLoop) run(ctx context.Context, probed, received <-chan struct{}, now func() time.Time) error {
-	tick := time.NewTicker(controller.JudgeEvery)
+	tick := wakeup.NewTicker(controller.JudgeEvery)
 	defer tick.Stop()
 	for {
 		l.withRecover(func() { l.step(now()) })

@@ -85,7 +85,7 @@ func (n *Node) followHosts(ctx context.Context) error {
 			}
 		}
 		n.zoneMu.Unlock()
-		if !wakeup.Sleep(ctx, nameServerPoll) {
+		if !wakeup.Rest(ctx, nameServerPoll) {
 			return nil
 		}
 	}

@@ -11,12 +11,13 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 )
 
 // spill sends each region the bound host names, its spillover targets and its autoscaling figures, as far as they are
 // due, every [director.SpillEvery] and whenever changed is signaled.
 func (n *Node) spill(ctx context.Context, changed <-chan struct{}) error {
-	tick := time.NewTicker(director.SpillEvery)
+	tick := wakeup.NewTicker(director.SpillEvery)
 	defer tick.Stop()
 	var headroom director.Headroom
 	var hostsSent time.Time

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 	"github.com/rhumb-lb/rhumb/regions/placement/spill"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
@@ -35,7 +36,7 @@ type probeResult struct {
 func (a *Agent) watchLinks(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()
-	tick := time.NewTicker(linksEvery)
+	tick := wakeup.NewTicker(linksEvery)
 	defer tick.Stop()
 	uplink, results := make(chan struct{}, 1), make(chan probeResult)
 	latest := map[core.RegionID]probeResult{}

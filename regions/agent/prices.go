@@ -32,7 +32,7 @@ func (a *Agent) knownBook() *budget.Book {
 func (a *Agent) watchBilling(ctx context.Context) error {
 	const restFactor = 500
 	var took time.Duration
-	for wakeup.Sleep(ctx, min(max(time.Second, restFactor*took), 30*time.Second)) {
+	for wakeup.Rest(ctx, min(max(time.Second, restFactor*took), 30*time.Second)) {
 		began := time.Now()
 		a.gateway.ReportBillingProblems()
 		diagnostics.NoKeys(a.log, a.access.Load().refusesAll(a.opts.Now()))

@@ -76,7 +76,7 @@ func (a *Agent) statusResponder() func(question string, now time.Time) []byte {
 // publish updates the region's status for gossip twice a second, and
 // immediately when a pod or the drain state changes.
 func (a *Agent) publish(ctx context.Context) error {
-	tick := time.NewTicker(core.StatusEvery)
+	tick := wakeup.NewTicker(core.StatusEvery)
 	defer tick.Stop()
 	conditions, changed := map[core.ModelName]condition{}, false
 	var folder roster.Folder

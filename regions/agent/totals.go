@@ -49,7 +49,7 @@ func (r *records) noteLost(since time.Time) {
 
 // sightPeers notes the region's agents until ctx is canceled, so that directors learn of those that they never reached.
 func (a *Agent) sightPeers(ctx context.Context) error {
-	for wakeup.Sleep(ctx, sightInterval) {
+	for wakeup.Rest(ctx, sightInterval) {
 		store, err := a.records.totals()
 		for _, m := range a.gossip.Members() {
 			if err == nil && m.Region == a.opts.Region && m.State == gossip.MemberAlive {

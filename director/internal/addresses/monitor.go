@@ -85,7 +85,7 @@ func New(o Options) *Monitor {
 func (m *Monitor) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	ticker := time.NewTicker(tick)
+	ticker := wakeup.NewTicker(tick)
 	defer ticker.Stop()
 	for {
 		checks, lookups := m.schedule(m.opts.Snapshot(), m.opts.Now())

@@ -51,7 +51,7 @@ func (c *Collector) Backends(ctx context.Context, f usage.Filter) backends.List 
 
 // WatchBackends passes the fleet's backends to update until ctx is canceled.
 func (c *Collector) WatchBackends(ctx context.Context, update func(*backends.List)) error {
-	for wakeup.Sleep(ctx, backendsEvery) {
+	for wakeup.Rest(ctx, backendsEvery) {
 		update(new(c.Backends(ctx, usage.Filter{Limit: 1, Minutes: 1})))
 	}
 	return nil

@@ -57,11 +57,11 @@ func (c *Collector) Run(ctx context.Context) error {
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	watching.Go(func() {
-		for wakeup.Sleep(ctx, watchInterval) {
+		for wakeup.Rest(ctx, watchInterval) {
 			c.watch(ctx, &watching)
 		}
 	})
-	tick := time.NewTicker(pollInterval)
+	tick := wakeup.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
 		c.opts.Saved(c.store.Maintain())

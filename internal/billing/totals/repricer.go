@@ -66,7 +66,7 @@ func (p *Repricer) Run(ctx context.Context) error {
 		if store, err := p.Store(); err == nil { // reports show the error
 			p.adjust(store, false)
 		}
-		if !wakeup.Sleep(ctx, checkInterval) {
+		if !wakeup.Rest(ctx, checkInterval) {
 			return nil
 		}
 	}

@@ -3,7 +3,6 @@ package wakeup
 
 import (
 	"context"
-	"iter"
 	"time"
 )
 
@@ -24,21 +23,6 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	case <-timer.C:
 	}
 	return ctx.Err() == nil
-}
-
-// Every yields 0 at once, and the next number at each interval until ctx ends. A slow loop skips intervals.
-func Every(ctx context.Context, interval time.Duration) iter.Seq[int] {
-	return func(yield func(int) bool) {
-		tick := time.NewTicker(interval)
-		defer tick.Stop()
-		for n := 0; yield(n); n++ {
-			select {
-			case <-ctx.Done():
-				return
-			case <-tick.C:
-			}
-		}
-	}
 }
 
 // Poll calls check at each interval until it succeeds or limit has passed, and returns its last result.

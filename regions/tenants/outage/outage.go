@@ -70,7 +70,7 @@ func (w *Watch) Heard() {
 
 // Run calls [Watch.Tick] until ctx ends.
 func (w *Watch) Run(ctx context.Context) error {
-	for w.Tick(); wakeup.Sleep(ctx, tickEvery); {
+	for w.Tick(); wakeup.Rest(ctx, tickEvery); {
 		w.Tick()
 	}
 	return nil

@@ -178,7 +178,7 @@ func (f *File) Add(r *usage.Record) {
 
 // Run writes records until ctx is canceled. A write that fails is logged and tried again.
 func (f *File) Run(ctx context.Context) {
-	for wakeup.Sleep(ctx, flushInterval) {
+	for wakeup.Rest(ctx, flushInterval) {
 		f.report(f.disk.Do(func() error { return errors.Join(f.flush(), f.syncIfDue(time.Now())) }))
 	}
 }

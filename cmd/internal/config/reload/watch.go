@@ -15,6 +15,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/internal/process/settingsfile"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 )
 
@@ -73,7 +74,7 @@ func New(path string, source config.Source, running *config.Config, others ...st
 func (w *Watcher) Run(ctx context.Context) error {
 	defer close(w.stopped)
 	m := newMetrics(w.Registry)
-	tick := time.NewTicker(pollInterval)
+	tick := wakeup.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
 		var forced bool

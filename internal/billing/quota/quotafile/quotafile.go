@@ -107,7 +107,7 @@ func (k *Store) Run(ctx context.Context) error {
 	if k.opts.Path == "" {
 		return nil
 	}
-	for wait := saveEvery; wakeup.Sleep(ctx, wait); {
+	for wait := saveEvery; wakeup.Rest(ctx, wait); {
 		k.save()
 		wait = saveEvery * time.Duration(1+k.file.whole/bytesPerSave)
 	}
