@@ -300,7 +300,16 @@ func (f *fleet) slowRegion() string {
 }
 
 func TestEqualPodsAndRegionsAreNeverSlow(t *testing.T) {
+	seeds := []uint64{
+		501,        // first tokens follow hidden reasoning, and no stream has ended yet
+		641,        // unfinished calls with long prompts seem fast
+		1715, 6444, // streams overtake long prompts with images, which then hold them up
+		2137, // streams wait for the prompts of calls
+	}
 	for seed := range uint64(500) {
+		seeds = append(seeds, seed)
+	}
+	for _, seed := range seeds {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		h, regions := generateHardware(rng), []string{"ab", "cde", "f"}[:2+rng.IntN(2)]
 		apps := make([]app, len(regions)+rng.IntN(5))
@@ -345,21 +354,38 @@ func TestSlowPodIsFoundInMixedTraffic(t *testing.T) {
 	}
 }
 
+// withSlowRegion returns two regions that have the same apps, of which the second is slower by a factor.
+func withSlowRegion(seed uint64, factor float64) (*fleet, []app) {
+	rng := rand.New(rand.NewPCG(seed, 3))
+	h := generateHardware(rng)
+	apps := measurableApps(rng, h)
+	for i := range apps {
+		apps[i].users, apps[i].choices = min(apps[i].users, 2), min(apps[i].choices, max(1, h.slots/8)) // the pod has room
+		there := apps[i]
+		there.region = 1
+		apps = append(apps, there)
+	}
+	f := newFleet(rng, h, []string{"a", "b"}, apps)
+	f.gpus["b"].slower = factor
+	return f, apps
+}
+
 func TestSlowRegionIsFoundInMixedTraffic(t *testing.T) {
 	for seed := range uint64(50) {
-		rng := rand.New(rand.NewPCG(seed, 3))
-		h := generateHardware(rng)
-		apps := measurableApps(rng, h)
-		for i := range apps {
-			apps[i].users, apps[i].choices = min(apps[i].users, 2), min(apps[i].choices, max(1, h.slots/8)) // the pod has room
-			there := apps[i]
-			there.region = 1
-			apps = append(apps, there)
-		}
-		f := newFleet(rng, h, []string{"a", "b"}, apps)
-		f.gpus["b"].slower = 6
+		f, apps := withSlowRegion(seed, 6)
 		if slow := f.runUntil(20 * fleetSteps); slow != "region1" {
-			t.Errorf("seed %d: %q is called slow after %.0f steps\n%+v\n%+v", seed, slow, f.now, h, apps)
+			t.Errorf("seed %d: %q is called slow after %.0f steps\n%+v\n%+v", seed, slow, f.now, f.hardware, apps)
+		}
+	}
+}
+
+// Directors ignore a slowdown that costs a request little, but gateways must still see it in the region's speed.
+func TestRegionThreeTimesSlowerIsFound(t *testing.T) {
+	for seed := range uint64(50) {
+		f, apps := withSlowRegion(seed, 3)
+		slow := f.runUntil(20 * fleetSteps)
+		if proven := f.speeds[1][0].Slowdown(f.speeds[0][0]); slow != "region1" && proven < 1.5 {
+			t.Errorf("seed %d: %q is called slow, and the speeds prove a factor of %.2f\n%+v\n%+v", seed, slow, proven, f.hardware, apps)
 		}
 	}
 }

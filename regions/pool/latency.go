@@ -113,8 +113,11 @@ func (l *Lease) measure(now time.Time, out core.Outcome) {
 	}
 	m.latency.addResponse(now, &out, service, running, o.HalfLife)
 	m.loading.measure(now, &out, running, &l.arrival)
+	l.recordRead()
 	if withholds(&out) {
 		m.speed.recordWithheld(now, l.by)
+	} else if out.Parts {
+		m.speed.streamed = now
 	}
 	relative := 1.0
 	if w, ok := l.sampleWork(&out, running.Duration()); ok {

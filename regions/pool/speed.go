@@ -39,6 +39,7 @@ type modelSpeed struct {
 
 	withholders sender.Recent // the senders of streams that withheld tokens
 	withheld    time.Time     // when such a stream last may have distorted start
+	streamed    time.Time     // when a stream last ended that had withheld none
 }
 
 // Speed returns the named model's speed, as its status has it, and how much each further request in a batch slows the others.
@@ -63,9 +64,10 @@ func (s *modelSpeed) recordWithheld(now time.Time, by sender.ID) {
 }
 
 // startStatus returns the speed of first tokens. If withheld tokens may have distorted it, its margin rules out any comparison.
+// Only the end of a stream shows whether it has withheld any, so the same applies until one has ended.
 func (s *modelSpeed) startStatus(now time.Time) core.Speed {
 	out := s.start.status()
-	if out.IsKnown() && now.Sub(s.withheld) < speedLife {
+	if out.IsKnown() && (now.Sub(s.withheld) < speedLife || now.Sub(s.streamed) >= speedLife) {
 		out.Chance, out.Usual = anyChance, 0
 	}
 	return out
@@ -113,14 +115,15 @@ func (s *modelSpeed) sampleOverdueCalls(now time.Time) {
 	for _, l := range s.calls {
 		prompt := float64(meter.Estimate(int(l.prompt.size.prompt)))
 		if sample, ok := l.weigh(now, workSample{prompt: prompt, output: float64(s.output.Value()), took: now.Sub(l.arrival.at)}); ok {
+			sample.limitTo(s.whole.usual)
 			s.whole.samples.Add(now, l.by, sample)
 		}
 	}
 }
 
 // sampleSpeed adds the time that the lease's stream has waited for its first token to the samples of the model's speed, at
-// most once for each stream. It skips streams that may be queued inside their pod. The wait for a prompt with media shows only
-// whether its sender is typical.
+// most once for each stream. It skips streams that may be queued inside their pod. The wait for a prompt with media, or behind
+// prompts that the backlog lacks, shows only whether its sender is typical.
 func (l *Lease) sampleSpeed(now time.Time, waited core.Micros) {
 	s := &l.backend.model.speed.start
 	if l.stream.sampled || l.prompt.unseen == 0 || l.mayBeQueued() {
@@ -129,7 +132,7 @@ func (l *Lease) sampleSpeed(now time.Time, waited core.Micros) {
 	l.stream.sampled = true
 	w := workSample{prompt: float64(meter.Estimate(l.prompt.unseen)), took: l.stream.ownShare(waited).Duration()}
 	fast, slow := 1+w.prompt/mostRead, 1+l.demand.reading
-	sample := speedSample{workSample: w, works: extremes{fast, slow, fast, slow}, counted: l.demand.hasMedia}
+	sample := speedSample{workSample: w, works: extremes{fast, slow, fast, slow}, counted: l.demand.hasMedia || l.mayFollowOtherPrompts()}
 	// The time that the pod spent on other streams' prompts says nothing about its speed, and is left out. Any delay beyond
 	// what those prompts can explain does count. A short prompt's time is mostly overhead, which streams do not share, so
 	// leaving time out must not feign a faster pod.
@@ -139,6 +142,13 @@ func (l *Lease) sampleSpeed(now time.Time, waited core.Micros) {
 		sample.took = max(sample.took, waited.Duration()-time.Duration(forOthers), min(waited.Duration(), least))
 	}
 	s.samples.Add(now, l.by, sample)
+}
+
+// mayFollowOtherPrompts reports whether the lease's stream may have waited longer for prompts outside the pod's backlog than for its
+// own. Those are the prompts of calls, and prompts with media. Nothing shows when the pod reads them, so their time cannot be left out.
+func (l *Lease) mayFollowOtherPrompts() bool {
+	backlog := slowestReading(float64(meter.Estimate(l.stream.work - l.stream.uncached)))
+	return max(0, l.demand.unread-backlog)+l.mediaMeanwhile() > 1+l.demand.reading
 }
 
 // sampleLateStreams takes a speed sample from each stream that is still waiting for a late first token; see lateToken.

@@ -178,6 +178,14 @@ func (s *speedSample) timeAt(at core.Speed) (least, most time.Duration) {
 	return slices.Min(times[:]), slices.Max(times[:])
 }
 
+// limitTo limits the work of an unfinished request to what its time so far allows at a known speed. That time is only a lower
+// bound. With all of a long prompt's work it would feign a fast region, beside which equal regions look slow.
+func (s *speedSample) limitTo(at core.Speed) {
+	for i, pace := range at.Paces {
+		s.works[i] = min(s.works[i], float64(s.took)/float64(pace))
+	}
+}
+
 // relativeTo returns the sample's time as a multiple of the nearest time that its work may take at a speed, or 1 if that is unknown.
 func (s *speedSample) relativeTo(at core.Speed) float64 {
 	if !at.IsKnown() {

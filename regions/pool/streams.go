@@ -56,7 +56,8 @@ func (s *streams) endPrefill(l *Lease) bool {
 // start counts l's stream as producing tokens, and reports whether it is the newest stream to have had a token.
 func (s *streams) start(l *Lease) (isNewest bool) {
 	l.stream.producing = true
-	l.backend.demands.read += l.demand.reading
+	l.recordRead()
+	l.endMedia()
 	s.producing++
 	if l.arrival.order < s.lastStarted {
 		return false

@@ -47,26 +47,37 @@ func slowestReading(tokens float64) float64 { return tokens * (1 + tokens/doubli
 
 // demands counts what requests ask of a pod beyond their slots, since that delays its other requests.
 type demands struct {
-	sent, read float64   // the slowestReading of all prompts so far, and of those that are known to have been read
-	choices    int       // of the running requests, beyond the first of each
-	overfull   time.Time // when choices last had to take turns, because the pod could not run them all
+	// A pod reads texts in the order of their arrival. It reads a prompt with media whenever it has fetched them.
+	texts, media prompts
+	choices      int       // of the running requests, beyond the first of each
+	overfull     time.Time // when choices last had to take turns, because the pod could not run them all
 }
+
+// prompts holds the slowestReading of all prompts so far, and of those that no longer wait to be read.
+type prompts struct{ sent, read float64 }
 
 // demand is a lease's part of its backend's demands.
 type demand struct {
-	reading  float64 // the slowestReading of its prompt
-	unread   float64 // the same for the earlier prompts that the pod may not have read at the claim
-	sent     float64 // demands.sent after the claim
-	choices  int
-	batch    int // the choices of all requests on the pod at the claim
-	hasMedia bool
+	reading   float64 // the slowestReading of its prompt
+	unread    float64 // the same for the earlier texts that the pod may not have read at the claim
+	textsSent float64 // demands.texts.sent after the claim
+	mediaRead float64 // demands.media.read at the claim, plus its own prompt if that has media
+	choices   int
+	batch     int // the choices of all requests on the pod at the claim
+	hasMedia  bool
 }
 
 // addDemand records what req, the lease's request, asks of its pod.
 func (l *Lease) addDemand(req *core.Query) {
 	all, reading := &l.backend.demands, slowestReading(float64(meter.Estimate(l.prompt.unseen)))
-	l.demand = demand{reading: reading, unread: all.sent - all.read, sent: all.sent + reading, choices: 1 + req.ExtraChoices, hasMedia: req.HasMedia}
-	all.sent += reading
+	l.demand = demand{reading: reading, unread: all.texts.sent - all.texts.read, mediaRead: all.media.read, choices: 1 + req.ExtraChoices, hasMedia: req.HasMedia}
+	if req.HasMedia {
+		all.media.sent += reading
+		l.demand.mediaRead += reading
+	} else {
+		all.texts.sent += reading
+	}
+	l.demand.textsSent = all.texts.sent
 	all.choices += l.demand.choices - 1
 	l.demand.batch = l.arrival.inFlight + 1 + all.choices
 	if all.choices > 0 && l.demand.batch > l.backend.parallel() {
@@ -79,9 +90,25 @@ func (l *Lease) endDemand() {
 	all := &l.backend.demands
 	all.choices -= l.demand.choices - 1
 	if !l.stream.producing {
-		all.read += l.demand.reading
+		l.endMedia()
 	}
 }
+
+// endMedia records that the lease's prompt, if it has media, no longer waits to be read.
+func (l *Lease) endMedia() {
+	if l.demand.hasMedia {
+		l.backend.demands.media.read += l.demand.reading
+	}
+}
+
+// recordRead records that the pod has answered the lease's request, and has therefore read all earlier texts too.
+func (l *Lease) recordRead() {
+	texts := &l.backend.demands.texts
+	texts.read = max(texts.read, l.demand.textsSent)
+}
+
+// mediaMeanwhile returns the slowestReading of the other prompts with media that the pod may have read since the claim.
+func (l *Lease) mediaMeanwhile() float64 { return l.backend.demands.media.sent - l.demand.mediaRead }
 
 // weigh counts the work of w, a sample of the lease's finished request, under each of the extreme assumptions about the
 // hardware. A pod that reads slowly is also held up by the prompts of other requests, and ok is false if those may have taken
@@ -91,8 +118,8 @@ func (l *Lease) weigh(now time.Time, w workSample) (_ speedSample, ok bool) {
 	engines := float64(max(1, b.workers.scale(1), b.pod.ranks.count()))
 	batch := float64(max(own.batch, b.load(now)+b.demands.choices+own.choices)) / engines
 	crowding := math.Sqrt(max(1, batch)) * (1 + float64(meter.Estimate(int(l.prompt.size.prompt)))/doublingTokens)
-	others := b.demands.sent - own.sent
-	if w.prompt > 0 { // pods read in order, so earlier prompts delay only the first token
+	others := b.demands.texts.sent - own.textsSent + l.mediaMeanwhile()
+	if w.prompt > 0 { // earlier texts delay only the first token
 		others += own.unread
 	}
 	others = max(0, others) / engines * fewestRead / fewestReadInBatch
