@@ -37,18 +37,23 @@ func (s Speed) Slowdown(other Speed) float64 {
 	return max(1, least/s.MarginWith(other))
 }
 
-// LikelySlowdown is like [Speed.Slowdown], but uses the geometric mean of the ratios. A slow region has larger batches and
-// different requests than a fast one, so the smallest ratio can be far too low. The result is at most the square of Slowdown's.
-func (s Speed) LikelySlowdown(other Speed) float64 {
-	proven := s.Slowdown(other)
-	if proven == 1 {
+// MeanSlowdown is like [Speed.Slowdown], but uses the geometric mean of the ratios. A slow region has different batches and
+// requests than a fast one, so the smallest ratio can be far too low. The mean proves nothing, since long prompts raise it too.
+func (s Speed) MeanSlowdown(other Speed) float64 {
+	if !s.IsKnown() || !other.IsKnown() {
 		return 1
 	}
 	var sum float64
 	for i, pace := range s.Paces {
 		sum += math.Log(float64(pace) / float64(max(1, other.Paces[i])))
 	}
-	return min(proven*proven, math.Exp(sum/float64(len(s.Paces)))/s.MarginWith(other))
+	return max(1, math.Exp(sum/float64(len(s.Paces)))/s.MarginWith(other))
+}
+
+// LikelySlowdown returns [Speed.MeanSlowdown], limited to the square of the proven [Speed.Slowdown].
+func (s Speed) LikelySlowdown(other Speed) float64 {
+	proven := s.Slowdown(other)
+	return min(proven*proven, s.MeanSlowdown(other))
 }
 
 // MarginWith returns the factor by which sampling error may have changed the ratio of two speeds.

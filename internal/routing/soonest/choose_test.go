@@ -84,6 +84,12 @@ func (s *scene) setPaces(home, target int) {
 	s.home.Speed, s.target.Speed = speed(home), speed(target)
 }
 
+// setUnprovenSlowdown makes the target's pods take twice as long under all assumptions about the work but one.
+func (s *scene) setUnprovenSlowdown() {
+	s.setPaces(1, 2)
+	s.target.Speed.Paces[0] = ms
+}
+
 // setMoved makes the request a turn of a conversation that has moved to the target, which is as busy as the home region.
 func (s *scene) setMoved() {
 	s.setConversation(&s.target)
@@ -146,6 +152,11 @@ func TestChoose(t *testing.T) {
 		"a short prompt leaves slow pods":    {func(s *scene) { s.setPaces(4, 1); s.req.PromptBytes = 2000 }, FasterBatch},
 		"unless the target is as slow now":   {func(s *scene) { s.setPaces(4, 1); s.req.PromptBytes, s.target.Service = 2000, s.home.Service }, stays},
 		"an idle region keeps it as a trial": {func(s *scene) { s.setPaces(4, 1); s.setRequests(0, 0) }, stays},
+		"a crowd undoes faster pods at once": {func(s *scene) { s.setPaces(2, 1); s.setRequests(1, 52); s.home.Crowding = 0.1 }, stays},
+
+		"pods that seem slow undo a smaller batch": {func(s *scene) { s.setUnprovenSlowdown(); s.setRequests(48, 16) }, stays},
+		"but still shorten a wait":                 {func(s *scene) { s.setUnprovenSlowdown(); s.setRequests(48, 16); s.home.Wait = 100 * ms }, ShorterWait},
+		"and keep a moved conversation":            {func(s *scene) { s.setMoved(); s.setUnprovenSlowdown() }, CachedThere},
 
 		"a document is copied for a large gain": {func(s *scene) { s.home.Cached = 72_000 }, FasterBatch},
 		"but not for a small one":               {func(s *scene) { s.home.Cached = 72_000; s.setRequests(36, 16) }, stays},

@@ -61,11 +61,8 @@ func (e *Estimate) reason(home *Estimate) Reason {
 func (c *comparison) estimate(r *Region) Estimate {
 	service, atHome, later := c.service(r), c.home.Service.Seconds(), c.turns-1
 	e := Estimate{
-		Region: r.ID, Wait: c.wait(r), Travel: (r.RTT + r.Upload).Seconds(), Reading: c.reading(r), Generation: service * c.batch(r),
+		Region: r.ID, Wait: c.wait(r), Travel: (r.RTT + r.Upload).Seconds(), Reading: c.reading(r), Generation: c.generation(r, service),
 		Eviction: c.eviction(r), Margin: c.margin(r),
-	}
-	if service < atHome { // the time of faster pods is already limited by their own, which reflects a larger batch
-		e.Generation = min(e.Generation, service)
 	}
 	e.LaterTurns = later * (e.Travel + service)
 
@@ -129,14 +126,26 @@ func (c *comparison) timeToRead(r *Region) float64 {
 }
 
 // service returns the home region's service time at the speed of a region's pods. Faster pods count only until spilled-in requests
-// have made their service time as long. An idle home region keeps the request, because only serving it shows whether that region
-// is still slow.
+// have made them as slow. Their batch shows that at once, and their service time later. An idle home region keeps the request,
+// because only serving it shows whether that region is still slow.
 func (c *comparison) service(r *Region) float64 {
 	home, service := c.home, c.home.Service.Seconds()
-	if slower := home.Speed.Slowdown(r.Speed); slower > 1 && r.IsHelper && home.Requests > 0 {
-		return min(service, max(service/slower, r.Service.Seconds()))
+	if home.Speed.Slowdown(r.Speed) > 1 && r.IsHelper && home.Requests > 0 {
+		there := service / home.Speed.MeanSlowdown(r.Speed) * max(1, c.crowded(r, home.Crowding))
+		return min(service, max(there, r.Service.Seconds()))
 	}
 	return service * r.Speed.Slowdown(home.Speed)
+}
+
+// generation returns the time to generate this turn in a region, whose [comparison.service] is given. Slower pods are often less
+// busy, which hides their speed. A smaller batch therefore gains only what it would if they were as slow as they seem. That
+// suspicion never makes a region slower than home, because its requests may merely be different.
+func (c *comparison) generation(r *Region, service float64) float64 {
+	atHome, batch := c.home.Service.Seconds(), c.batch(r)
+	if service < atHome { // it already includes a larger batch
+		return service * min(1, batch)
+	}
+	return max(service*batch, atHome*min(1, batch*r.Speed.MeanSlowdown(c.home.Speed)))
 }
 
 // batch returns how long a request takes in a helper's batches, as a multiple of its time at home. A batch is the requests that a
@@ -146,6 +155,10 @@ func (c *comparison) batch(r *Region) float64 {
 	if !r.IsHelper || home.Pods == 0 || home.Wait > 0 && !r.HasSlot {
 		return 1
 	}
-	each := max(home.Crowding, float64(c.req.PromptBytes)/halvingBytes)
-	return (1 + each*(r.Requests/r.Pods)) / (1 + each*(home.Requests/home.Pods))
+	return c.crowded(r, max(home.Crowding, float64(c.req.PromptBytes)/halvingBytes))
+}
+
+// crowded returns the ratio of a request's time in a region's batches to that at home, if each request adds that fraction.
+func (c *comparison) crowded(r *Region, each float64) float64 {
+	return (1 + each*(r.Requests/r.Pods)) / (1 + each*(c.home.Requests/c.home.Pods))
 }

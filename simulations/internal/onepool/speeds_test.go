@@ -66,6 +66,19 @@ func TestUsersLeaveASlowRegionOnSteppedHardware(t *testing.T) {
 	}
 }
 
+// The fast region has half as many pods, and so the larger batches. Those hide that the other region is 1.8 times slower.
+func TestFastRegionDoesNotForwardToASlowOne(t *testing.T) {
+	slowtest.SkipSlow(t, "each drill runs in one goroutine")
+	const seed, fast = 52072, "aws/ap-northeast-1"
+	hardware := generateHardware(seed)
+	fleet := outcomes{}.addRun(t, generateFleet(seed, hardware), engine.Rhumb{}, engine.Variant{Hardware: hardware})
+	for _, kind := range []string{"chats", "calls"} {
+		if s := summarize(fleet[class{fast, kind}]); 20*s.forwarded >= s.count {
+			t.Errorf("a twentieth of the fast region's %s or more leave it: %s", kind, s)
+		}
+	}
+}
+
 func TestWaitsEvenOutWhenAllRegionsAreOverloaded(t *testing.T) {
 	fleet, full := runSeeds(t, "fleet-overload", engine.Rhumb{}, 2).all(), runSeeds(t, "fleet-overload", onlyWhenFull, 2).all()
 	if fleet.firstP95 > 1.1*full.firstP95 || fleet.failed > full.failed {
