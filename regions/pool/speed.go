@@ -56,9 +56,12 @@ func (p *Pool) Speed(now time.Time, name core.ModelName) (_ core.Speed, crowding
 // harmless while few senders have such streams and another has none, because [atypicalSenders] then finds those that are late.
 func (s *modelSpeed) recordWithheld(now time.Time, by sender.ID) {
 	s.withholders.Add(now, by)
-	others := s.start.samples.BySender(now.Add(-evidenceFor))
-	delete(others, by)
-	if s.withholders.Since(now.Add(-speedLife)) > sender.Doubted(1+len(others)) {
+	var sampled sender.Recent // a sender that has only calls cannot show which first tokens are late
+	for i := range s.start.samples {
+		sampled.Add(s.start.samples[i].At, s.start.samples[i].By)
+	}
+	sampled.Add(now, by)
+	if s.withholders.Since(now.Add(-speedLife)) > sender.Doubted(sampled.Since(now.Add(-evidenceFor))) {
 		s.withheld = now
 	}
 }
