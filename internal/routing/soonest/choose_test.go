@@ -153,6 +153,7 @@ func TestChoose(t *testing.T) {
 		"unless the target is as slow now":   {func(s *scene) { s.setPaces(4, 1); s.req.PromptBytes, s.target.Service = 2000, s.home.Service }, stays},
 		"an idle region keeps it as a trial": {func(s *scene) { s.setPaces(4, 1); s.setRequests(0, 0) }, stays},
 		"a crowd undoes faster pods at once": {func(s *scene) { s.setPaces(2, 1); s.setRequests(1, 52); s.home.Crowding = 0.1 }, stays},
+		"slow pods that drain are left too":  {func(s *scene) { s.setPaces(4, 1); s.req.PromptBytes, s.home.Pods = 2000, 0 }, FasterBatch},
 
 		"pods that seem slow undo a smaller batch": {func(s *scene) { s.setUnprovenSlowdown(); s.setRequests(48, 16) }, stays},
 		"but still shorten a wait":                 {func(s *scene) { s.setUnprovenSlowdown(); s.setRequests(48, 16); s.home.Wait = 100 * ms }, ShorterWait},

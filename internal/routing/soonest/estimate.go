@@ -152,7 +152,7 @@ func (c *comparison) generation(r *Region, service float64) float64 {
 // pod runs together. It is full in both regions if the request would wait in both.
 func (c *comparison) batch(r *Region) float64 {
 	home := c.home
-	if !r.IsHelper || home.Pods == 0 || home.Wait > 0 && !r.HasSlot {
+	if !r.IsHelper || home.Wait > 0 && !r.HasSlot {
 		return 1
 	}
 	return c.crowded(r, max(home.Crowding, float64(c.req.PromptBytes)/halvingBytes))
@@ -160,5 +160,8 @@ func (c *comparison) batch(r *Region) float64 {
 
 // crowded returns the ratio of a request's time in a region's batches to that at home, if each request adds that fraction.
 func (c *comparison) crowded(r *Region, each float64) float64 {
+	if c.home.Pods == 0 { // its last requests are on pods that drain
+		return 1
+	}
 	return (1 + each*(r.Requests/r.Pods)) / (1 + each*(c.home.Requests/c.home.Pods))
 }
