@@ -197,6 +197,7 @@ def start_litellm(layout: Layout) -> None:
     layout.fleet.start(
         layout.name,
         *("env", "LITELLM_LOCAL_MODEL_COST_MAP=True", "LITELLM_LOCAL_ANTHROPIC_BETA_HEADERS=True"),
+        f"LITELLM_MASTER_KEY={layout.fleet.key}",
         *(TOOLS / "litellm/bin/litellm", "--config", "litellm.yaml", "--telemetry", "False"),
         *("--host", layout.host, "--port", str(HTTP_PORT)),
     )
