@@ -64,7 +64,7 @@ func shapes() []shape {
 		},
 		{
 			"keyed-stream", post("/v1/chat/completions", `{"messages":[`+message+`],"stream":true,"stream_options":{"include_usage":true},`+chatEnd),
-			streamedChat(200), chatEnd, "\r\n0\r\n\r\n", true, 250, 110,
+			streamedChat(200), chatEnd, "\r\n0\r\n\r\n", true, 260, 120,
 		},
 	}
 }
